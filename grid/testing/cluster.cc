@@ -53,7 +53,26 @@ Cluster::~Cluster() {
   while (handler_threads_->busy()) attempt([&] { RunFor(std::chrono::seconds(1)); });
 }
 
+size_t Cluster::Index(int node) const {
+  if (node >= 0 && node < size()) return static_cast<size_t>(node);
+  throw std::out_of_range(
+      absl::StrCat("there is no node ", node, ": the nodes are 0 to ", size() - 1));
+}
+
+Manager& Cluster::manager(int node) {
+  if (running(node)) return *managers_[node];
+  throw std::logic_error(absl::StrCat(
+      "node ", node, " does not run: it has not been started, or has been stopped or killed"));
+}
+
 absl::Status Cluster::Start(int node) {
+  CaptureLog& its_log = log(node);
+  absl::Status status = StartManager(node);
+  if (!status.ok()) its_log.Log(LogLevel::kError, "the start has failed: " + status.ToString());
+  return status;
+}
+
+absl::Status Cluster::StartManager(int node) {
   ManagerOptions options;
   options.local = names_[node];
   options.client = IsClient(node);
@@ -92,7 +111,9 @@ bool Cluster::StartAll() {
   for (int a = 0; a < size(); ++a) {
     for (int b = a + 1; b < size(); ++b) {
       if (IsClient(a) && IsClient(b)) continue;
-      if (!RunUntilConnected(a, b)) return false;
+      if (RunUntilConnected(a, b)) continue;
+      log(a).Log(LogLevel::kError, "StartAll: not connected to " + name(b));
+      return false;
     }
   }
   return true;
@@ -101,13 +122,15 @@ bool Cluster::StartAll() {
 void Cluster::Stop(int node) {
   // The thread that runs the manager's io_context is this one: it can't wait inside Manager::Stop.
   const auto stopped = std::make_shared<bool>(false);
-  managers_[node]->StopAsync([stopped] { *stopped = true; });
+  before_stop_(node);
+  manager(node).StopAsync([stopped] { *stopped = true; });
   AwaitStopped(node, stopped, std::chrono::minutes(1));
 }
 
 void Cluster::StopGracefully(int node, std::chrono::milliseconds limit) {
   const auto stopped = std::make_shared<bool>(false);
-  managers_[node]->Drain(limit, [stopped] { *stopped = true; });
+  before_stop_(node);
+  manager(node).Drain(limit, [stopped] { *stopped = true; });
   AwaitStopped(node, stopped, limit + std::chrono::minutes(1));
 }
 
@@ -124,7 +147,7 @@ void Cluster::AwaitStopped(int node, const std::shared_ptr<bool>& stopped, Durat
 
 void Cluster::Kill(int node) {
   for (int peer = 0; peer < size(); ++peer) {
-    if (peer != node) network_.Sever(names_[node], names_[peer]);
+    if (peer != node) Sever(node, peer);
   }
   Stop(node);
 }

@@ -64,7 +64,8 @@ class Cluster {
 
   // Creates and starts node `node`, and makes it listen. The node must not be running.
   absl::Status Start(int node);
-  // Starts all nodes and runs until every pair is connected; false after 10 s.
+  // Starts all nodes and runs until every pair is connected. False if a start fails, or after 10 s;
+  // LogText then has the reason.
   bool StartAll();
   // Stops the manager in an orderly way, so that its peers are notified, and destroys it. Runs the
   // cluster until that is done, and throws std::runtime_error if it takes more than a minute.
@@ -78,14 +79,14 @@ class Cluster {
   // Kill, then Start.
   absl::Status Restart(int node);
 
+  // A node's index is 0 to size() - 1. Any other throws std::out_of_range, and the use of a node that
+  // does not run throws std::logic_error.
   bool running(int node) const { return managers_[Index(node)] != nullptr; }
-  Manager& manager(int node) { return *managers_[Index(node)]; }
+  Manager& manager(int node);
   const std::string& name(int node) const { return names_[Index(node)]; }
   int size() const { return static_cast<int>(names_.size()); }
   // The connection from one node to another; both are indices.
-  Connection Peer(int from, int to) {
-    return managers_[Index(from)]->Connection(names_[Index(to)]);
-  }
+  Connection Peer(int from, int to) { return manager(from).Connection(name(to)); }
 
   // Sends one request from one node to another, and runs the cluster until the request completes,
   // at most for its timeout plus two minutes.
@@ -119,7 +120,9 @@ class Cluster {
   void Heal(int a, int b) { network_.Heal(names_[Index(a)], names_[Index(b)]); }
 
  private:
-  static size_t Index(int node) { return static_cast<size_t>(node); }
+  friend class Simulation;
+  size_t Index(int node) const;
+  absl::Status StartManager(int node);
   bool IsClient(int node) const;
   void AwaitStopped(int node, const std::shared_ptr<bool>& stopped, Duration limit);
 
@@ -134,6 +137,7 @@ class Cluster {
   const std::shared_ptr<internal::HandlerThreads> handler_threads_;
   std::vector<std::unique_ptr<Manager>> managers_;
   uint64_t starts_ = 0;
+  std::function<void(int node)> before_stop_ = [](int) {};
 };
 
 // Names of two nodes of which the first dials the second (or, with `first_dials` false, is

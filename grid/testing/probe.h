@@ -15,6 +15,7 @@
 
 #include <memory>
 #include <optional>
+#include <stdexcept>
 #include <string>
 #include <utility>
 
@@ -48,8 +49,11 @@ class Probe {
   bool handed_out() const { return state_->handed_out; }
   bool done() const { return state_->calls > 0; }
   int calls() const { return state_->calls; }
-  // Only once done().
-  T& value() { return *state_->value; }
+  // Throws std::logic_error unless done().
+  T& value() {
+    if (!done()) throw std::logic_error(name_ + " has no value yet: run the cluster until done()");
+    return *state_->value;
+  }
 
  private:
   struct State {

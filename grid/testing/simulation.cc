@@ -15,11 +15,16 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/base/host_url.h"
 #include "grid/base/log.h"
 #include "grid/node/cluster_discovery.h"
 #include "grid/node/directory_choice.h"
+#include "grid/node/held_names.h"
 #include "grid/node/manager_options.h"
+#include "grid/node/node_files.h"
+#include "grid/runtime/access/audit_log.h"
+#include "grid/runtime/manager/check_options.h"
 
 namespace grid::testing {
 
@@ -63,17 +68,59 @@ std::string StoryLine(TimePoint at, const std::string& text) {
 
 class SimulatedNodeLog final : public LogSink {
  public:
-  SimulatedNodeLog(int node, std::shared_ptr<Clock> clock)
-      : node_(node), clock_(std::move(clock)) {}
+  // `given`: the test's own log, or null.
+  SimulatedNodeLog(int node, std::shared_ptr<Clock> clock, std::shared_ptr<LogSink> captured,
+                   std::shared_ptr<LogSink> given)
+      : node_(node),
+        clock_(std::move(clock)),
+        captured_(std::move(captured)),
+        given_(std::move(given)) {}
 
-  void Log(LogLevel, std::string_view message) override {
+  void Log(LogLevel level, std::string_view message) override {
+    captured_->Log(level, message);
+    if (given_ != nullptr) given_->Log(level, message);
+    if (!ShowsLogs()) return;
     std::cerr << StoryLine(clock_->Now(), absl::StrCat("  [", node_, "] ", std::string(message)));
   }
 
  private:
   const int node_;
   const std::shared_ptr<Clock> clock_;
+  const std::shared_ptr<LogSink> captured_, given_;
 };
+
+void ThrowIfError(const absl::Status& status) {
+  if (!status.ok()) throw std::runtime_error(status.ToString());
+}
+
+// Resets the options that need sockets or threads, and returns the names of those that were set.
+std::vector<std::string> ResetUnsimulated(NodeOptions& options) {
+  std::vector<std::string> names;
+  const auto reset = [&](const char* name, auto& field, const auto& unset) {
+    if (std::exchange(field, unset) != unset) names.emplace_back(name);
+  };
+  const NodeOptions defaults;
+  reset("tls_cert", options.tls_cert, "");
+  reset("tls_key", options.tls_key, "");
+  reset("tls_key_passphrase_file", options.tls_key_passphrase_file, "");
+  reset("tls_ca", options.tls_ca, "");
+  reset("mutual_tls", options.mutual_tls, "");
+  reset("io_threads", options.io_threads, defaults.io_threads);
+  reset("workers", options.workers, defaults.workers);
+  if (std::exchange(options.actor_threads, 0) > 0) names.emplace_back("actor_threads");
+  ManagerOptions& manager = options.manager;
+  reset("manager.io_threads", manager.io_threads, defaults.manager.io_threads);
+  reset("manager.worker_threads", manager.worker_threads, defaults.manager.worker_threads);
+  reset("manager.poll_budget", manager.poll_budget, defaults.manager.poll_budget);
+  reset("manager.io_contexts", manager.io_contexts, defaults.manager.io_contexts);
+  reset("manager.worker_executor", manager.worker_executor, defaults.manager.worker_executor);
+  reset("manager.network", manager.network, nullptr);
+  reset("manager.clock", manager.clock, nullptr);
+  const TlsFiles tls = std::exchange(manager.tls, {});
+  if (!tls.certificate_file.empty() || !tls.ca_file.empty() || tls.require_client_certificate)
+    names.emplace_back("manager.tls");
+  return names;
+}
 
 bool StepHasEnded(const std::future<absl::Status>& step) {
   return step.wait_for(Duration(0)) == std::future_status::ready;
@@ -86,7 +133,7 @@ bool StepHasEnded(const std::future<absl::Status>& step) {
 class Simulation::RunningStop {
  public:
   RunningStop(Simulation& simulation, int node, Stopped stopped)
-      : clock_(*simulation.hosts_[Index(node)].clock),
+      : clock_(*simulation.hosts_[simulation.Index(node)].clock),
         began_(clock_.Now()),
         stopped_(std::move(stopped)),
         alarm_(clock_.NewAlarm([this] { timed_out_ = true; })),
@@ -158,25 +205,17 @@ class Simulation::RunningStop {
 Simulation::Simulation(SimulationOptions options)
     : options_(std::move(options)),
       random_(options_.seed),
-      hosts_(Index(options_.nodes)),
-      cut_(Index(options_.nodes), std::vector<bool>(Index(options_.nodes))) {
+      hosts_(static_cast<size_t>(options_.nodes)),
+      cut_(hosts_.size(), std::vector<bool>(hosts_.size())) {
   ClusterOptions cluster{.nodes = options_.nodes,
                          .seed = options_.seed,
                          .network = options_.network,
                          .add_peers = false,
                          .clients = options_.clients};
-  cluster.adjust = [this](int node, ManagerOptions& manager) {
-    manager.local = hosts_[Index(node)].name;
-    manager.token = hosts_[Index(node)].token;
-    manager.cluster = options_.node.cluster;
-    manager.clock = hosts_[Index(node)].clock;
-    manager.network = std::make_shared<NetworkOnHostClock>(manager.network, manager.clock);
-    manager.log = LogOf(node);
-    manager.server_interceptors = options_.node.manager.server_interceptors;
-    manager.client_interceptors = options_.node.manager.client_interceptors;
-  };
+  cluster.adjust = [this](int node, ManagerOptions& manager) { Adjust(node, manager); };
   cluster.setup = [this](int node, Manager& manager) { Setup(node, manager); };
   cluster_ = std::make_unique<Cluster>(std::move(cluster));
+  cluster_->before_stop_ = [this](int node) { DestroyAsInACrash(node); };
   for (int node = 0; node < size(); ++node) {
     hosts_[Index(node)].name = cluster_->name(node);
     hosts_[Index(node)].token = options_.node.manager.token;
@@ -190,9 +229,17 @@ Simulation::Simulation(SimulationOptions options)
   for (Host& host : hosts_) {
     // With a DNS seed the nodes find each other.
     if (options_.node.members.empty()) host.members = members;
+    std::erase_if(host.members, [this](int node) { return cluster_->IsClient(node); });
     host.stopped = true;
   }
-  for (const int node : members) Start(node);
+  try {
+    for (const int node : members) Start(node);
+  } catch (...) {
+    // No destructor follows, and the parts must end before their managers.
+    for (Host& host : hosts_) host.parts.reset();
+    cluster_->before_stop_ = [](int) {};
+    throw;
+  }
 }
 
 Simulation::~Simulation() {
@@ -201,7 +248,14 @@ Simulation::~Simulation() {
   for (Host& host : hosts_) host.parts.reset();
   cluster_->Drain();
   if (final_check_ != nullptr) final_check_(*cluster_);
+  cluster_->before_stop_ = [](int) {};
   cluster_.reset();  // before the clocks
+}
+
+grid::internal::NodeParts& Simulation::parts(int node) {
+  if (exists(node)) return *hosts_[Index(node)].parts;
+  throw std::logic_error(absl::StrCat(
+      "node ", node, " has crashed, has stopped or was never started: check runs(node) first"));
 }
 
 void Simulation::RunFor(Duration duration) {
@@ -209,7 +263,7 @@ void Simulation::RunFor(Duration duration) {
 }
 
 bool Simulation::RunUntil(absl::FunctionRef<bool()> predicate, Duration limit) {
-  const TimePoint end = cluster_->Now() + limit;
+  const TimePoint end = cluster_->Now() + std::min(limit, TimePoint::max() - cluster_->Now());
   for (;;) {
     const bool held = cluster_->RunUntil([&] { return NextDueStop() >= 0 || predicate(); },
                                          std::max<Duration>(end - cluster_->Now(), Duration(0)));
@@ -219,54 +273,81 @@ bool Simulation::RunUntil(absl::FunctionRef<bool()> predicate, Duration limit) {
   }
 }
 
-std::shared_ptr<LogSink> Simulation::LogOf(int node) const {
-  if (!ShowsLogs()) return NullLog();
-  return std::make_shared<SimulatedNodeLog>(node, cluster_->shared_clock());
-}
-
 NodeOptions Simulation::OptionsOf(int node) const {
   const Host& host = hosts_[Index(node)];
   NodeOptions options = options_.node;
   options.local = host.name;
   options.client = absl::c_linear_search(options_.clients, node);
   options.join = host.join;
+  options.manager.token = host.token;
   for (const int member : host.members) options.members.push_back(cluster_->name(member));
   if (!host.join.empty()) options.members = options.voters = {};
   if (options_.adjust) options_.adjust(node, options);
-  if (const absl::Status tidy = grid::internal::Tidy(&options); !tidy.ok()) {
-    throw std::runtime_error(tidy.ToString());
-  }
+  ThrowIfError(grid::internal::Tidy(&options));
   return options;
+}
+
+void Simulation::Adjust(int node, ManagerOptions& manager) {
+  Host& host = hosts_[Index(node)];
+  ++host.process;
+  host.options = OptionsOf(node);
+  const std::vector<std::string> ignored = ResetUnsimulated(host.options);
+  ManagerOptions& common = host.options.manager;
+  common.clock = host.clock;
+  common.log =
+      std::make_shared<SimulatedNodeLog>(node, cluster_->shared_clock(), manager.log, common.log);
+  grid::internal::SetUpLogs(&common);
+  if (!ignored.empty()) {
+    common.log->Log(LogLevel::kWarning,
+                    "a Simulation has no TLS and no threads, and ignores these options: " +
+                        absl::StrJoin(ignored, ", "));
+  }
+  absl::StatusOr<ManagerOptions> made = grid::internal::MakeManagerOptions(host.options);
+  ThrowIfError(made.status());
+  made->network = std::make_shared<NetworkOnHostClock>(manager.network, host.clock);
+  made->io_contexts = manager.io_contexts;
+  made->seed = manager.seed;
+  // Check now, because a manager that fails to start is destroyed before the parts that use it.
+  ThrowIfError(grid::internal::CheckOptions(*made));
+  manager = *std::move(made);
 }
 
 void Simulation::Setup(int node, Manager& manager) {
   Host& host = hosts_[Index(node)];
-  NodeOptions member = OptionsOf(node);
+  NodeOptions& member = host.options;
+  absl::StatusOr<grid::internal::DirectoryChoice> choice = grid::internal::ChooseDirectory(member);
+  ThrowIfError(choice.status());
+  if (choice->kind == grid::internal::DirectoryChoice::Kind::kNone)
+    throw std::runtime_error("a Simulation needs a directory; use a Cluster for plain RPC");
+  grid::internal::WatchNodeFiles(member, manager, choice->etcd);
   // A DNS seed is no valid peer.
   for (const std::string& peer : member.members) (void)manager.AddPeer(peer);
-  member.actor_threads = 0;
-  member.manager.clock = host.clock;
-  member.manager.log = LogOf(node);
   member.manager.seed = options_.seed * 1'000'003 + random_.Below(1'000'000) + 1;
   if (options_.setup) options_.setup(node, manager);
   // The processes of one machine share a lock.
   const uint64_t machine = Index(node) + 1;
   const ProcessId process{.id = machine << 32 | host.process, .lock = machine};
-  auto parts = grid::internal::NodeParts::Make(
-      manager, cluster_->io(), member, *grid::internal::ChooseDirectory(member),
-      options_.kinds ? options_.kinds() : KindTable(), std::make_shared<ProcessId>(process));
-  if (!parts.ok()) throw std::runtime_error(parts.status().ToString());
+  auto parts = grid::internal::NodeParts::Make(manager, cluster_->io(), member, *choice,
+                                               options_.kinds ? options_.kinds() : KindTable(),
+                                               std::make_shared<ProcessId>(process));
+  ThrowIfError(parts.status());
   host.parts = *std::move(parts);
 }
 
 void Simulation::Start(int node) {
-  ++hosts_[Index(node)].process;
-  hosts_[Index(node)].stopped = false;
-  absl::Status started = cluster_->Start(node);
-  if (started.ok() && options_.supervise && !cluster_->manager(node).is_client()) {
-    started = parts(node).KeepRunning();
+  if (exists(node)) throw std::logic_error(absl::StrCat("node ", node, " runs already"));
+  Host& host = hosts_[Index(node)];
+  host.stopped = true;  // so that Heal does not repeat a failed start
+  ThrowIfError(cluster_->Start(node));
+  host.stopped = false;
+  if (!host.options.client) {
+    for (const std::string& text : host.options.names) {
+      absl::StatusOr<grid::internal::WantedName> name = grid::internal::ParseWantedName(text);
+      ThrowIfError(name.status());
+      parts(node).Hold(*std::move(name));
+    }
+    if (options_.supervise) ThrowIfError(parts(node).KeepRunning());
   }
-  if (!started.ok()) throw std::runtime_error(started.ToString());
   UpdateLinks(node);
   UpdateDns();
   Tell(absl::StrCat("start ", node));
@@ -279,8 +360,17 @@ void Simulation::Crash(int node) {
   for (int other = 0; other < size(); ++other) {
     if (other != node) cluster_->Partition(node, other);
   }
+  DestroyAsInACrash(node);
   End(node);
   Tell(absl::StrCat("crash ", node));
+}
+
+void Simulation::DestroyAsInACrash(int node) {
+  if (!exists(node)) return;
+  stops_.erase(node);
+  static_cast<grid::internal::SystemCore&>(actors(node).host()).runtime().crashed = true;
+  hosts_[Index(node)].parts.reset();
+  cluster_->Drain();
 }
 
 void Simulation::End(int node) {
@@ -293,19 +383,24 @@ void Simulation::End(int node) {
 void Simulation::Stop(int node) {
   if (hosts_[Index(node)].suspended) SetSuspended(node, false);
   Tell(absl::StrCat("stop ", node));
-  (void)RunStop(node, [this](std::future<absl::Status>& step, Duration limit) {
-    return RunUntil([&] { return StepHasEnded(step); }, limit);
-  });
+  const absl::Status stopped =
+      RunStop(node, [this](std::future<absl::Status>& step, Duration limit) {
+        return RunUntil([&] { return StepHasEnded(step); }, limit);
+      });
+  if (!stopped.ok())
+    hosts_[Index(node)].options.manager.log->Log(LogLevel::kError, "Stop: " + stopped.ToString());
   hosts_[Index(node)].stopped = true;
   End(node);
 }
 
 absl::Status Simulation::RunStop(int node, grid::internal::WaitForStep wait) {
   return grid::internal::StopInOrder(cluster_->manager(node), &parts(node),
-                                     options_.node.drain_timeout, *hosts_[Index(node)].clock, wait);
+                                     hosts_[Index(node)].options.drain_timeout,
+                                     *hosts_[Index(node)].clock, wait);
 }
 
 void Simulation::BeginStop(int node, Stopped stopped) {
+  parts(node);  // throws here for a dead node, and not on the stop's thread
   if (hosts_[Index(node)].suspended) SetSuspended(node, false);
   Tell(absl::StrCat("stop ", node));
   stops_[node] = std::make_unique<RunningStop>(*this, node, std::move(stopped));
@@ -336,8 +431,7 @@ void Simulation::SetMembers(int node, const std::vector<int>& members) {
   hosts_[Index(node)].members = members;
   Tell(absl::StrCat("list ", absl::StrJoin(members, ","), " at ", node));
   if (!cluster_->running(node)) return;
-  const absl::Status set = parts(node).discovery().Reconfigure(OptionsOf(node));
-  if (!set.ok()) throw std::runtime_error(set.ToString());
+  ThrowIfError(parts(node).discovery().Reconfigure(OptionsOf(node)));
 }
 
 void Simulation::SetJoin(int node, int member) {
@@ -402,14 +496,15 @@ void Simulation::UpdateLinks(int node) {
 }
 
 void Simulation::ChangeFaults() {
-  ChangeFaultsOf(static_cast<int>(random_.Below(Index(size()))), {});
+  ChangeFaultsOf(static_cast<int>(random_.Below(hosts_.size())), {});
 }
 
 void Simulation::ChangeFaultsOf(int node, ProcessFaults allowed) {
   if (hosts_[Index(node)].stopped) return;
   if (!cluster_->running(node)) return Start(node);
   if (hosts_[Index(node)].suspended) return SetSuspended(node, false);
-  const int other = (node + 1 + static_cast<int>(random_.Below(Index(size() - 1)))) % size();
+  const int other =
+      (node + 1 + static_cast<int>(random_.Below(std::max<size_t>(hosts_.size() - 1, 1)))) % size();
   enum : uint64_t { kCrash, kSuspend, kCutOff, kSever };
   uint64_t fault = random_.Below(6);
   if ((fault == kCrash && !allowed.crashes) || (fault == kSuspend && !allowed.suspensions)) {

@@ -10,8 +10,8 @@
 //   }
 //   simulation.Heal();
 //
-// The same seed gives the same run. One thread, as a Cluster. With GRID_LOGS=1 in the environment,
-// the story and the logs of all nodes go to standard error.
+// The same seed gives the same run. One thread, as a Cluster. cluster().LogText() has the logs of all
+// nodes. With GRID_LOGS=1 in the environment, they and the story also go to standard error.
 #ifndef GRID_GRID_TESTING_SIMULATION_H_
 #define GRID_GRID_TESTING_SIMULATION_H_
 
@@ -45,6 +45,7 @@ struct SimulationOptions {
   // How much the rates of two clocks may differ: 0.1 is 10%.
   double drift = 0.05;
   // The options of each member. The simulation sets the names and the clocks, and adds the members.
+  // It has no TLS and no threads, and logs a warning if such options are set.
   NodeOptions node = {};
   std::function<KindTable()> kinds = nullptr;  // that each member hosts; null: none
   // The nodes that start at once and list each other. Empty: all. Start adds the others.
@@ -78,12 +79,12 @@ class Simulation {
   // True from the start of the node's process until it crashes or its stop has ended.
   bool exists(int node) const { return hosts_[Index(node)].parts != nullptr; }
   // True if the node's process runs and is not suspended. Only then may the functions below be
-  // called for the node.
+  // called for the node. They throw std::logic_error unless it exists.
   bool runs(int node) const { return cluster_->running(node) && !hosts_[Index(node)].suspended; }
   ActorSystem& actors(int node) { return parts(node).actors(); }
   Directory& directory(int node) { return parts(node).directory(); }
   Membership& members(int node) { return parts(node).members(); }
-  grid::internal::NodeParts& parts(int node) { return *hosts_[Index(node)].parts; }
+  grid::internal::NodeParts& parts(int node);
   // Grows with each start of its process.
   uint64_t process(int node) const { return hosts_[Index(node)].process; }
 
@@ -94,7 +95,7 @@ class Simulation {
 
   // --- Operations ---
 
-  // Stops the node in good order, and runs the cluster until that is done.
+  // Stops the node in good order, and runs the cluster until that is done. An error goes to its log.
   void Stop(int node);
   // Begins the same stop, which then proceeds inside RunFor and RunUntil of this class, beside faults
   // and other stops. The node must not be stopping already. `stopped` gets the result of Node::Stop
@@ -126,8 +127,10 @@ class Simulation {
   void ChangeFaultsOf(int node, ProcessFaults allowed);
   // Ends all faults, and starts the members that have crashed, but not those that were stopped.
   void Heal();
-  // Crashes the node's process, which sends nothing more.
+  // Crashes the node's process, which sends nothing more. Its actors are destroyed without their stop
+  // hooks and without OnStop.
   void Crash(int node);
+  // Throws std::runtime_error with the reason if the start fails.
   void Start(int node);
   // As SIGSTOP and SIGCONT.
   void SetSuspended(int node, bool suspended);
@@ -153,17 +156,19 @@ class Simulation {
     std::vector<int> members = {};
     std::string join = {};
     std::string name = {}, token = {};
+    NodeOptions options = {};  // of its last start
   };
 
-  static size_t Index(int node) { return static_cast<size_t>(node); }
+  size_t Index(int node) const { return cluster_->Index(node); }
+  void Adjust(int node, ManagerOptions& manager);
   void Setup(int node, Manager& manager);
   NodeOptions OptionsOf(int node) const;
-  std::shared_ptr<LogSink> LogOf(int node) const;
   absl::Status RunStop(int node, grid::internal::WaitForStep wait);
   // A node whose stop can take its next step, or -1.
   int NextDueStop() const;
   void ResumeStop(int node);
   void End(int node);
+  void DestroyAsInACrash(int node);
   void UpdateDns();
   // What passes between two, by all faults there are.
   void UpdateLinks(int node);

@@ -128,7 +128,7 @@ bool RunUntil(asio::io_context& io, VirtualClock& clock, absl::FunctionRef<bool(
               Duration limit, Random* interleave) {
   IoStrand::Of(io).DriveByThisThread();
   const grid::internal::DrivenClock driven(clock);
-  const TimePoint end = clock.Now() + limit;
+  const TimePoint end = clock.Now() + std::min(limit, TimePoint::max() - clock.Now());
   // Fired from inside the io_context: to the code under test that is its I/O thread.
   const auto fire_next = [&] { asio::post(io, [&clock] { clock.AdvanceToNextAlarm(); }); };
   size_t at_this_instant = 0;
