@@ -9,25 +9,45 @@ namespace {
 constexpr uint64_t kLeastWindow = 4096;
 constexpr StreamWindow kDefaultWindow;
 
+struct Fraction {
+  constexpr uint64_t Of(uint64_t bytes) const { return bytes / denominator * numerator; }
+  uint64_t numerator, denominator;
+};
+
+// "Memory policy" in architecture.md shows how these add up.
+constexpr Fraction kAllBacklogs{3, 4};  // of the budget
+constexpr Fraction kOneBacklog{2, 1};   // of the memory that is still free for backlogs
+constexpr Fraction kAllBases{1, 8};     // of the free memory, split evenly among the windows
+constexpr Fraction kAllGrowth{1, 2}, kAllGrowthAtOpen{1, 4};  // of the free memory
+constexpr Fraction kOneGrowth{1, 2};  // of the growth that other windows have left
+constexpr Fraction kAllFloors{3, 4};  // of the free memory
+constexpr Fraction kConnectionFloors{2, 1}, kConnectionFloorsAtOpen{3, 2};  // of max_window_bytes
+constexpr Fraction kOneFloor{1, 32};  // of the room for floors that other windows have left
+// An even share of the free memory leaves room for this many further windows.
+constexpr uint64_t kFutureWindows = 256;
+
 uint64_t Remainder(uint64_t all, uint64_t used) { return all - std::min(all, used); }
 
 }  // namespace
 
-// The pool does not count the attachments in a backlog, such as ranges of files.
 uint64_t MemoryShare::Free() const {
-  return std::min<uint64_t>(pool_.Available(), Remainder(pool_.budget(), totals_.backlog_bytes));
+  // Count the room of a healthy route too, because its streams are admitted beyond the budget.
+  const uint64_t of_route = Remainder(AdmissionLimit(pool_), pool_.InUse()) / kRoomPerRouteByte;
+  // The pool does not count the attachments in a backlog, such as ranges of files.
+  return std::min(std::max<uint64_t>(pool_.Available(), of_route),
+                  Remainder(pool_.budget(), totals_.backlog_bytes));
 }
 
 // All connections have the same limit, so the longest backlog waits first. One backlog reaches half of
 // the budget, or two thirds of what other uses have left. Any number of them leave a quarter of the budget.
 size_t MemoryShare::BacklogLimit() const {
-  const uint64_t for_backlogs = Remainder(pool_.budget() / 4 * 3, totals_.backlog_bytes);
-  return std::max<size_t>(kLeastBacklog, 2 * std::min(Free(), for_backlogs));
+  const uint64_t for_backlogs = Remainder(kAllBacklogs.Of(pool_.budget()), totals_.backlog_bytes);
+  return std::max<size_t>(kLeastBacklog, kOneBacklog.Of(std::min(Free(), for_backlogs)));
 }
 
 // Half of what the other windows have left, so that busy windows converge on equal sizes.
 uint64_t MemoryShare::GrowthLimit(const ReceiveWindow& window, uint64_t of_all) const {
-  return Remainder(of_all, totals_.growth_bytes - window.growth()) / 2;
+  return kOneGrowth.Of(Remainder(of_all, totals_.growth_bytes - window.growth()));
 }
 
 // A small part of what the other windows have left: of `of_connection`, and of the memory that could
@@ -35,16 +55,17 @@ uint64_t MemoryShare::GrowthLimit(const ReceiveWindow& window, uint64_t of_all) 
 uint64_t MemoryShare::FloorOf(const ReceiveWindow& window, uint64_t of_connection) const {
   const uint64_t own = window.size().bytes;
   const auto part_of = [&](uint64_t memory) {
-    return Remainder(memory / 4 * 3, totals_.window_bytes - own) / 32;
+    return kOneFloor.Of(Remainder(kAllFloors.Of(memory), totals_.window_bytes - own));
   };
   // If other uses have taken the memory behind the idle credit, each window still has a share of the rest.
-  const uint64_t share = std::min(Free() / (totals_.windows + 256), part_of(pool_.budget()));
-  return std::min(Remainder(of_connection, window_bytes_ - own) / 32,
+  const uint64_t share =
+      std::min(Free() / (totals_.windows + kFutureWindows), part_of(pool_.budget()));
+  return std::min(kOneFloor.Of(Remainder(of_connection, window_bytes_ - own)),
                   std::max(part_of(Free()), share));
 }
 
 uint64_t MemoryShare::WithinConnectionLimit(uint64_t more) {
-  const uint64_t most = Remainder(max_window_bytes_, window_bytes_) / 2;
+  const uint64_t most = kOneGrowth.Of(Remainder(max_window_bytes_, window_bytes_));
   if (more > most) counters_.Count(Drop::kWindowLimit);
   return std::min(more, most);
 }
@@ -52,9 +73,9 @@ uint64_t MemoryShare::WithinConnectionLimit(uint64_t more) {
 void MemoryShare::OpenWindow(ReceiveWindow& window, const StreamWindow& options, TimePoint now) {
   const uint64_t stated = std::clamp<uint64_t>(options.bytes, 1, kUnlimitedBytes);
   // With the default budget, 512 windows get their default size. 10,000 add up to half of the budget.
-  const uint64_t part = Free() / (8 * ++totals_.windows);
+  const uint64_t part = kAllBases.Of(Free()) / ++totals_.windows;
   // New windows leave half of the room for floors to the streams that show a need.
-  const uint64_t floor = FloorOf(window, max_window_bytes_ / 2 * 3);
+  const uint64_t floor = FloorOf(window, kConnectionFloorsAtOpen.Of(max_window_bytes_));
   const uint64_t least = std::max(kLeastWindow, std::min(part, floor));
   const uint64_t base =
       std::max(WithinConnectionLimit(std::min(stated, part)), std::min(stated, least));
@@ -71,8 +92,8 @@ void MemoryShare::OpenWindow(ReceiveWindow& window, const StreamWindow& options,
   }
   if (wanted == base) return;
   // This stream may stay idle, so it leaves most of the growth to those that show a need.
-  const uint64_t more =
-      WithinConnectionLimit(std::min(wanted - base, GrowthLimit(window, Free() / 4)));
+  const uint64_t more = WithinConnectionLimit(
+      std::min(wanted - base, GrowthLimit(window, kAllGrowthAtOpen.Of(Free()))));
   SetSize(window, std::max(base + more, std::min({wanted, stated, floor})));
   window.TakeGrant();  // the peer is told the whole size
 }
@@ -82,10 +103,12 @@ void MemoryShare::ResizeWindow(ReceiveWindow& window, TimePoint now, Duration ro
   if (for_rate > 0) learned_bytes_ = std::max(learned_bytes_, size + for_rate);
   const uint64_t more = std::max(for_rate, Remainder(window.BytesOfTwoMessages(), size));
   if (more == 0 && window.growth() == 0) return;
-  const uint64_t usual = std::min(size + WithinConnectionLimit(more),
-                                  size - window.growth() + GrowthLimit(window, Free() / 2));
+  const uint64_t usual =
+      std::min(size + WithinConnectionLimit(more),
+               size - window.growth() + GrowthLimit(window, kAllGrowth.Of(Free())));
   SetSize(window,
-          std::max(usual, std::min(size + for_rate, FloorOf(window, 2 * max_window_bytes_))));
+          std::max(usual, std::min(size + for_rate,
+                                   FloorOf(window, kConnectionFloors.Of(max_window_bytes_)))));
 }
 
 void MemoryShare::SetSize(ReceiveWindow& window, uint64_t bytes) {

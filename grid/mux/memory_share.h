@@ -31,6 +31,13 @@ class MemoryShare {
   // Every connection may have this backlog. Its socket takes about as much at once.
   static constexpr size_t kLeastBacklog = size_t{256} << 10;
 
+  // Healthy routes are admitted beyond the budget, until the pool holds this much: half of its overdraft.
+  // The other half remains for stream messages that had credit.
+  static size_t AdmissionLimit(const BufferPool& pool) { return pool.budget() / 2 * 3; }
+  // A route holds few bytes while this many times as much is left below that limit. Each further sick
+  // route thus gets less.
+  static constexpr size_t kRoomPerRouteByte = 8;
+
   // The references must outlive it.
   MemoryShare(const BufferPool& pool, MemoryTotals& totals, SessionCounters& counters,
               uint64_t max_window_bytes)

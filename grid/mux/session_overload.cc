@@ -12,10 +12,13 @@ namespace {
 constexpr size_t kShareOfFree = 4;
 // A handler that still runs this long after its call was cancelled lingers.
 constexpr std::chrono::seconds kLingerAfter{1};
-// A route holds few bytes while this many times as much is left. Each further sick route thus gets less.
-constexpr size_t kRoomPerRouteByte = 8;
-// The same for the bytes of a route that lags by kLingerAfter or more.
+// As MemoryShare::kRoomPerRouteByte, for the bytes of a route that lags by kLingerAfter or more.
 constexpr size_t kRoomPerLaggingByte = 128;
+// A peer is light while it holds no more than one of so many parts of the budget. That is about its
+// share beside one peer that uses its whole share.
+constexpr size_t kLightPeersPerBudget = 6;
+// Large payloads of light peers leave one of so many parts of the budget for the routes with few bytes.
+constexpr size_t kReservesPerBudget = 8;
 
 }  // namespace
 
@@ -46,15 +49,18 @@ std::optional<Overdraft> Session::AdmitBytes(const HandlerEntry* route, Overdraf
   return within ? std::optional(usual) : std::nullopt;
 }
 
-// These routes share half of the overdraft. The other half remains for stream messages that had credit.
 [[gnu::noinline]] bool Session::HoldsFewBytes(const HandlerEntry* route, size_t more) const {
   const HeldBytes::Route held = held_.Of(route);
   // Sick routes look healthy at first. They must stop soon after, or many of them would take all memory.
-  const size_t weight =
-      now_ - held.reached >= kLingerAfter ? kRoomPerLaggingByte : kRoomPerRouteByte;
+  const bool lags = held.bytes > 0 && now_ - held.reached >= kLingerAfter;
   // Unwritten responses count for every route, because any call may add to them.
-  more += reassembly_.BytesOf(route) + AnswerBytes();
-  return pool_.InUse() + weight * held.bytes + kRoomPerRouteByte * more <= pool_.budget() / 2 * 3;
+  const size_t pending = more + reassembly_.BytesOf(route) + AnswerBytes();
+  size_t room = (lags ? kRoomPerLaggingByte : MemoryShare::kRoomPerRouteByte) * held.bytes +
+                MemoryShare::kRoomPerRouteByte * pending;
+  // Ask less of a light peer, so that the sick routes of another peer don't shut out its large payloads.
+  if (!lags && held_.total() + pending <= pool_.budget() / kLightPeersPerBudget)
+    room = std::min(room, more + pool_.budget() / kReservesPerBudget);
+  return pool_.InUse() + room <= MemoryShare::AdmissionLimit(pool_);
 }
 
 size_t Session::RoomForResponses() const {
