@@ -82,7 +82,8 @@ class BufferPool : public std::enable_shared_from_this<BufferPool> {
   size_t InUse() const;
   size_t budget() const;  // BufferPoolOptions::budget_bytes
 
-  // Capacity that a Take(size) gets.
+  // Capacity that a Take(size) gets. While over an eighth of the budget is in use, a size above 256 KiB
+  // may be rounded up only to whole pages.
   static size_t CapacityFor(size_t size);
 
   // Gives retained free blocks back to the system, except those that other threads hold in their

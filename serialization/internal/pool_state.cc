@@ -26,6 +26,8 @@ namespace grid::internal {
 namespace {
 
 constexpr size_t kCacheBytesPerClass = size_t{256} << 10;
+// A pool has a backlog while more than one of so many parts of its budget is in use.
+constexpr int64_t kBacklogsPerBudget = 8;
 constexpr int64_t kMaxUntold = int64_t{64} << 10;
 constexpr int64_t kPoolIsGone = std::numeric_limits<int64_t>::min();
 constexpr auto kRelaxed = std::memory_order_relaxed;
@@ -246,7 +248,7 @@ BufferBlock* PoolState::Take(size_t size) {
   }
   const int size_class = SizeClassOf(std::max(size, BufferPool::kMinBlock));
   if (cache == nullptr || cache->lists[size_class].head == nullptr) [[unlikely]] {
-    return TakeSlow(cache, size_class);
+    return TakeSlow(cache, size_class, size);
   }
   BufferBlock* const block = cache->lists[size_class].Pop();
   block->owner = this;
@@ -254,7 +256,7 @@ BufferBlock* PoolState::Take(size_t size) {
   return block;
 }
 
-BufferBlock* PoolState::TakeSlow(ThreadCache* cache, int size_class) {
+BufferBlock* PoolState::TakeSlow(ThreadCache* cache, int size_class, size_t size) {
   FreeList batch;
   const size_t room = CacheRoom(size_class, RetainedSeenBy(cache), retained_limit_.load(kRelaxed));
   {
@@ -270,7 +272,8 @@ BufferBlock* PoolState::TakeSlow(ThreadCache* cache, int size_class) {
       shared_bytes_.fetch_sub(batch.count * ClassCapacity(size_class), kRelaxed);
     }
   }
-  if (batch.head == nullptr) return Allocate(cache, ClassCapacity(size_class));
+  if (batch.head == nullptr)
+    return Shorten(cache, Allocate(cache, ClassCapacity(size_class)), size);
   BufferBlock* const block = batch.Pop();
   block->owner = this;
   if (cache != nullptr) {
@@ -279,6 +282,19 @@ BufferBlock* PoolState::TakeSlow(ThreadCache* cache, int size_class) {
     Share(size_class, batch);
   }
   CountTaken(cache, ClassCapacity(size_class));
+  // Never go below its last capacity, because those pages may be resident.
+  const size_t touched = std::exchange(block->capacity, ClassCapacity(size_class));
+  return Shorten(cache, block, std::max(size, touched));
+}
+
+// In a backlog, cuts the capacity of a large block to `size`, because rounding up would waste up to half
+// of the budget. The pages behind stay untouched and take no memory, and the block stays in its class.
+BufferBlock* PoolState::Shorten(ThreadCache* cache, BufferBlock* block, size_t size) {
+  if (size <= kCacheBytesPerClass || BudgetInUse() <= budget_ / kBacklogsPerBudget) return block;
+  const size_t unused = (block->capacity - size) / BufferPool::kAlignment * BufferPool::kAlignment;
+  block->capacity -= unused;
+  allocated_bytes_.fetch_sub(static_cast<int64_t>(unused), kRelaxed);
+  CountInUse(cache, -static_cast<int64_t>(unused));
   return block;
 }
 
@@ -299,6 +315,9 @@ void PoolState::Return(BufferBlock* block) {
   const bool large = capacity > BufferPool::kMaxPooledBlock;
   if (large) [[unlikely]] {
     DeleteBlock(block);
+  } else if (capacity > kCacheBytesPerClass) [[unlikely]] {
+    // Count a free block with the size of its class, even if Shorten has cut it.
+    allocated_bytes_.fetch_add(static_cast<int64_t>(std::bit_ceil(capacity) - capacity), kRelaxed);
   }
   if (handed_over) CountHandedOver(-static_cast<int64_t>(capacity));
   ThreadCache* const cache = LocalCache(this);
@@ -383,7 +402,7 @@ size_t PoolState::FreeOldest(int size_class, bool only_unused) {
 }
 
 void PoolState::Free(BufferBlock* block) {
-  const size_t capacity = block->capacity;
+  const size_t capacity = std::bit_ceil(block->capacity);
   ReturnPages(block);
   DeleteBlock(block);
   CountFreed(capacity);

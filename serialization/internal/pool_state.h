@@ -95,8 +95,9 @@ class PoolState {
     std::atomic<uint64_t> wanted_at{0};  // wants_, when a thread last needed blocks of this class
   };
 
-  BufferBlock* TakeSlow(ThreadCache* cache, int size_class);
+  BufferBlock* TakeSlow(ThreadCache* cache, int size_class, size_t size);
   BufferBlock* Allocate(ThreadCache* cache, size_t capacity);
+  BufferBlock* Shorten(ThreadCache* cache, BufferBlock* block, size_t size);
   void Free(BufferBlock* block);
   void CountFreed(size_t capacity);
   void FreeAll(FreeList* list);
