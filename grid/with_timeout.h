@@ -7,6 +7,9 @@
 // returned, whereas Asio's operator || would drop it. An operation that ignores cancellation is not
 // limited, such as a write that is partly sent.
 //
+// Around a typed stream's Results it limits the whole loop, and not each message. Results cancels the
+// caller's stream after any error, so that stream ends at the timeout. Duration::max() sets no limit.
+//
 // The coroutine must run on one thread or on a strand, as handlers and actors do. In the test kit, the
 // timeout follows the virtual clock.
 #ifndef GRID_GRID_WITH_TIMEOUT_H_
