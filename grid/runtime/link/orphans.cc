@@ -123,12 +123,16 @@ void Orphans::Cancel(const Orphan& orphan) {
 }
 
 std::string Orphans::Describe() const {
-  constexpr size_t kMostNamed = 10;
   std::map<std::string, size_t> calls;
   {
     std::lock_guard lock(mutex_);
     for (const auto& [number, orphan] : orphans_) ++calls[orphan.entry->Describe()];
   }
+  return DescribeCalls(calls);
+}
+
+std::string Orphans::DescribeCalls(const std::map<std::string, size_t>& calls) {
+  constexpr size_t kMostNamed = 10;
   std::string text;
   size_t named = 0;
   for (const auto& [handler, count] : calls) {

@@ -47,6 +47,8 @@ class Orphans final : public std::enable_shared_from_this<Orphans> {
   void CancelCoroutines();
   // `handler 9 on subroute "disk1" (3 calls), handler 10 (1 call)`; empty if none is listed.
   std::string Describe() const;
+  // The same for any calls, counted by HandlerEntry::Describe.
+  static std::string DescribeCalls(const std::map<std::string, size_t>& calls);
   void ListIn(CallList& list, TimePoint now) const;
   // All routes, the longest first.
   std::vector<StuckHandlers> Stuck(TimePoint now) const;

@@ -202,17 +202,20 @@ void StreamEnd::Finish(absl::Status status) {
   }
   context_->Finish();
   Run([status = std::move(status)](StreamEnd& self, Session* session, StreamMux* mux) {
-    // A caller that still writes may never read, and so never give credit for a blocked write. What
-    // was written ahead has its credit.
-    if (mux != nullptr && self.blocked_write_.has_value() && !status.ok() && !mux->received_eof) {
-      self.FinishBlockedWrite(absl::AbortedError("the handler has ended the stream with an error"));
-    }
-    if (mux != nullptr && (!self.SendOutbox(session, mux) || self.blocked_write_.has_value())) {
-      self.finish_after_write_ = status;
-      return;
-    }
-    self.FinishNow(session, mux, status);
+    self.FinishAfterWrites(session, mux, status);
   });
+}
+
+void StreamEnd::FinishAfterWrites(Session* session, StreamMux* mux, absl::Status status) {
+  if (mux == nullptr) return FinishNow(session, mux, status);
+  // Abort a blocked write if its credit may never come: a caller that still writes may never read, and
+  // one that has paused must not hold up a drain. Accepted messages have their credit.
+  if (blocked_write_.has_value() && !status.ok() && (!mux->received_eof || draining())) {
+    FinishBlockedWrite(absl::AbortedError("the handler has ended the stream with an error"));
+  }
+  if (SendOutbox(session, mux) && !blocked_write_.has_value())
+    return FinishNow(session, mux, status);
+  finish_after_write_ = std::move(status);
 }
 
 void StreamEnd::FinishNow(Session* session, StreamMux* mux, const absl::Status& status) {
@@ -274,6 +277,10 @@ void StreamEnd::OnDraining() {
   }
   for (auto& callback : callbacks) internal::RunCallback(nullptr, callback);
   if (is_handler()) context_->Drain();
+  if (!finish_after_write_.has_value()) return;
+  Run([](StreamEnd& self, Session* session, StreamMux* mux) {
+    if (mux != nullptr) self.FinishAfterWrites(session, mux, *self.finish_after_write_);
+  });
 }
 
 void StreamEnd::SetEnd(const absl::Status& status) {

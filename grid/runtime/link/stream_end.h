@@ -198,6 +198,7 @@ class StreamEnd final : public StreamBackend,
   absl::Status WhyClosed();
   absl::Status SendError() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
+  void FinishAfterWrites(Session* session, StreamMux* mux, absl::Status status);
   void FinishNow(Session* session, StreamMux* mux, const absl::Status& status);
   void SetEnd(const absl::Status& status) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void End(const absl::Status& status);

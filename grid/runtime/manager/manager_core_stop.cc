@@ -1,6 +1,8 @@
 // ManagerCore: draining, and the end.
 #include <algorithm>
+#include <map>
 #include <mutex>
+#include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -22,6 +24,21 @@ void LogDrain(ManagerCore& core) {
   core.context().Log(LogLevel::kInfo,
                      absl::StrCat("draining: ", now.incoming_requests, " requests and ",
                                   now.incoming_streams, " streams are being served"));
+}
+
+void LogDrainLimit(LogSink& log, const CallsInFlight& calls) {
+  std::map<std::string, size_t> handlers;
+  for (const CallInFlight& call : calls.oldest) {
+    const HandlerEntry entry{.id = call.handler,
+                             .subroute = call.subroute,
+                             .function = SingleFunction(),
+                             .name = call.handler_name};
+    if (call.incoming) ++handlers[entry.Describe()];
+  }
+  log.Log(LogLevel::kWarning,
+          absl::StrCat("the drain has reached its time limit: the remaining calls are cancelled",
+                       handlers.empty() ? "" : "; it has waited for ",
+                       Orphans::DescribeCalls(handlers)));
 }
 
 }  // namespace
@@ -75,8 +92,9 @@ Activity ManagerCore::program_calls() const {
 
 void ManagerCore::StartDrainTimer(TimePoint deadline) {
   drain_timer_ = std::make_unique<LoopTimer>(context_.loops->at(0).io(), *context_.clock, [this] {
-    context_.Log(LogLevel::kWarning,
-                 "the drain has reached its time limit: the remaining calls are cancelled");
+    ListCalls(
+        CallList::kMost, /*library=*/true,
+        [log = context_.options.log](const CallsInFlight& calls) { LogDrainLimit(*log, calls); });
     StopAsync([] {});
   });
   drain_timer_->Set(deadline);
