@@ -8,6 +8,7 @@
 #ifndef GRID_HANDLERS_REPLY_HANDLER_H_
 #define GRID_HANDLERS_REPLY_HANDLER_H_
 
+#include <boost/asio/any_completion_executor.hpp>
 #include <boost/asio/associated_cancellation_slot.hpp>
 #include <boost/asio/associated_executor.hpp>
 #include <boost/asio/dispatch.hpp>
@@ -58,6 +59,8 @@ class ReplyOperation : public PendingCall {
   virtual void OnMetadata(MetadataView /*metadata*/) {}
   // RequestOptions::attachment_into.
   virtual MutableBytes attachment_memory() const { return {}; }
+  // Whether the handler has an executor of its own, and so does not rely on one I/O thread.
+  virtual bool has_executor() const { return false; }
 
   // Each of these ends the operation.
   virtual void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) = 0;
@@ -107,6 +110,14 @@ class ReplyOperationFor final : public ReplyOperation {
   }
 
   void Drop() override { Take(); }
+
+  bool has_executor() const override {
+    // A type-erased handler claims an executor even for a plain callback.
+    using Executor = asio::associated_executor_t<Handler, asio::system_executor>;
+    return std::is_same_v<Executor,
+                          asio::associated_executor_t<Handler, asio::io_context::executor_type>> &&
+           !std::is_same_v<Executor, asio::any_completion_executor>;
+  }
 
  private:
   using Result = std::invoke_result_t<const Decode&, Buffer>;
@@ -168,6 +179,7 @@ class ReplyHandler {
 
   // The slot through which the caller cancels the request; may be unconnected.
   asio::cancellation_slot cancellation_slot() const { return operation_->slot(); }
+  bool has_executor() const { return operation_->has_executor(); }
 
   // Each of these calls the handler, and leaves this object empty. `io` is the connection's
   // io_context. They must be called on its thread, and not inside a function that starts a request.

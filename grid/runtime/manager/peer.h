@@ -256,7 +256,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // The link, if it takes calls and the caller runs on its loop; otherwise null.
   Link* LinkHere() const;
   // The link, if both it and the caller are on the home loop, also while the peer drains; otherwise null.
-  Link* LinkAtHome() const;
+  // For a completion with its own executor, also LinkHere.
+  Link* LinkFor(const ReplyHandler& completion) const;
 
   // --- For the Dialer, on the home loop ---
 

@@ -176,8 +176,9 @@ Link* Peer::LinkHere() const {
   return loop != nullptr && loop->RunningHere() ? local_[loop->index()] : nullptr;
 }
 
-Link* Peer::LinkAtHome() const {
-  const Link* const link = LinkHere();  // cheaper than a search of all loops
+Link* Peer::LinkFor(const ReplyHandler& completion) const {
+  Link* const link = LinkHere();  // cheaper than a search of all loops
+  if (link != nullptr && completion.has_executor()) return link;
   const IoLoop* const loop = link != nullptr ? &link->loop() : context_.loops->Here();
   return loop != nullptr && loop->index() == home_.index ? local_[home_.index] : nullptr;
 }

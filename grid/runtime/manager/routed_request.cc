@@ -290,7 +290,7 @@ void RoutedRequest::Fail(const absl::Status& why) {
 }
 
 void CompleteAt(const Peer& peer, ReplyHandler completion, absl::StatusOr<Buffer> outcome) {
-  Link* const link = peer.LinkAtHome();
+  Link* const link = peer.LinkFor(completion);
   if (link == nullptr) {
     if (!outcome.ok()) return FailLater(peer.home(), std::move(completion), outcome.status());
     return ReplyLater(peer.home(), peer.core()->context().pool, std::move(completion),

@@ -169,6 +169,7 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
 // Completes a request later, on the home loop of `peer`. Its errors and responses thus keep their order,
 // and never run concurrently, even if it reconnects on another loop. If its link is on the home loop, the
 // completion runs at the end of the link's event, so that wake-ups and further calls join that batch.
+// So does a completion with its own executor on any loop, which spares it a second thread.
 void CompleteAt(const Peer& peer, ReplyHandler completion, absl::StatusOr<Buffer> outcome);
 
 // Whether an error shows that the peer or its subroute has failed. kNotFound, for one, does not.

@@ -28,6 +28,7 @@ class ObservedReply final : public ReplyOperation {
     End(absl::OkStatus()).Reply(io, pool, reply);
   }
   void Fail(asio::io_context* io, absl::Status why) override { End(why).Fail(io, why); }
+  bool has_executor() const override { return completion_.has_executor(); }
   void Drop() override { delete this; }
 
  private:
@@ -110,7 +111,7 @@ class FirstAttempt final : public ReplyOperation, public RecyclingNew<FirstAttem
   void Reply(asio::io_context& io, BufferPool& pool, PayloadRef reply) override {
     const std::unique_ptr<FirstAttempt> self(this);
     // The errors of earlier requests may wait there, and must not be overtaken.
-    const Link* const link = peer_->LinkAtHome();
+    const Link* const link = peer_->LinkFor(completion_);
     if (link != nullptr && !link->has_later_completions())
       return completion_.Reply(io, pool, reply);
     CompleteAt(*peer_, std::move(completion_), reply.Take(pool));
