@@ -5,7 +5,8 @@
 //   co_await node.To("shop/cart/7").With(context).Call(kAdd, item);
 //
 // A nested call inherits:
-//   - the deadline. Its own timeout or deadline can only shorten it;
+//   - the deadline, less the millisecond that a connection may have added by rounding. Its own timeout
+//     or deadline can only shorten it;
 //   - cancellation. It ends with kCancelled if the parent is cancelled while the handler runs. It is
 //     not cancelled when the handler finishes;
 //   - the priority and the trace, unless it has its own. If this node exports a span for the parent,
@@ -59,6 +60,15 @@ class ParentCall {
   const void* context_ = nullptr;
   Inheritance (*get_)(const void*) = nullptr;
 };
+
+namespace internal {
+// The deadline for the nested calls of a call that came over a connection. Its sender has rounded the
+// time up to whole milliseconds, so a circle of quick hops would otherwise never expire.
+inline Inheritance::TimePoint BeforeRounding(Inheritance::TimePoint deadline) {
+  return deadline == Inheritance::TimePoint::max() ? deadline
+                                                   : deadline - std::chrono::milliseconds(1);
+}
+}  // namespace internal
 
 }  // namespace grid
 
