@@ -29,6 +29,7 @@
 #include <chrono>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -254,6 +255,14 @@ class Directory {
   virtual absl::StatusOr<Watcher> WatchForCache(Selector selector) {
     return Watch(std::move(selector));
   }
+  // For the library's caches: a feed of the changes below `path`. Its kSnapshot and kResynchronised have
+  // no entries. A complete one says that all later changes follow, and an incomplete one that the
+  // directory is unreachable or incomplete. kRemoved has only the name and the epoch.
+  virtual absl::StatusOr<Watcher> WatchChanges(const Path& /*path*/) {
+    return absl::UnimplementedError("this directory has no feeds of changes");
+  }
+  // As in DirectoryBackend.
+  virtual std::optional<size_t> WatchesBeforeFeeds() const { return std::nullopt; }
   // The DirectoryLimits that refuse operations at the moment, as in "max_watches (1000)".
   virtual std::vector<std::string> LimitsReached() const { return {}; }
 };

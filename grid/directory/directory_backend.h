@@ -16,6 +16,7 @@
 #include <chrono>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -33,7 +34,8 @@ namespace grid {
 
 // The purpose of a watch. Readers and lookups each have a limit on watches to themselves. A cache
 // works without its watch, so it gets one only while all watches together are below the limit.
-enum class WatchUse : uint8_t { kReader, kLookup, kCache };
+// A feed gets only changes, so its OnAll has no entries.
+enum class WatchUse : uint8_t { kReader, kLookup, kCache, kFeed };
 
 // A session: one incarnation of one member. The hosted directory ignores `member`, here and below,
 // and takes it from the connection.
@@ -117,6 +119,8 @@ class Subscription {
 };
 
 namespace internal {
+inline constexpr size_t kHostedWatchesBeforeFeeds = 1'000;
+
 // Stops a reader, which its posted work may keep alive for longer.
 template <typename Reader>
 class SubscriptionHandle final : public Subscription {
@@ -158,6 +162,9 @@ class DirectoryBackend {
   // `sink` must outlive the Subscription.
   virtual std::unique_ptr<Subscription> Subscribe(const Selector& selector,
                                                   SubscriptionSink& sink) = 0;
+  // Set by a backend that serves WatchUse::kFeed: up to so many selectors are cheaper with watches of
+  // their own, because a feed also carries the changes of unrelated names.
+  virtual std::optional<size_t> WatchesBeforeFeeds() const { return std::nullopt; }
   // Sets a function that the backend may call when it has found the table after a failure. The
   // Directory then retries at once.
   virtual void OnFound(absl::AnyInvocable<void()> found) { (void)found; }

@@ -15,7 +15,8 @@ using internal::DirectoryCore;
 // Takes what users ask for to the directory's thread.
 class DirectoryClient final : public Directory {
  public:
-  explicit DirectoryClient(std::shared_ptr<DirectoryCore> core) : core_(std::move(core)) {}
+  explicit DirectoryClient(std::shared_ptr<DirectoryCore> core)
+      : core_(std::move(core)), watches_before_feeds_(core_->backend().WatchesBeforeFeeds()) {}
   ~DirectoryClient() override { core_->Close(); }
 
   absl::StatusOr<Watcher> Watch(Selector selector) override {
@@ -24,6 +25,11 @@ class DirectoryClient final : public Directory {
   absl::StatusOr<Watcher> WatchForCache(Selector selector) override {
     return core_->Watch(std::move(selector), WatchUse::kCache);
   }
+  absl::StatusOr<Watcher> WatchChanges(const Path& path) override {
+    if (!WatchesBeforeFeeds().has_value()) return Directory::WatchChanges(path);
+    return core_->Watch(Selector::Under(path), WatchUse::kFeed);
+  }
+  std::optional<size_t> WatchesBeforeFeeds() const override { return watches_before_feeds_; }
   void Renounce(uint64_t incarnation, std::string why) override {
     core_->gate()->Post(
         [core = core_, incarnation, why = std::move(why)] { core->Renounce(incarnation, why); });
@@ -132,6 +138,7 @@ class DirectoryClient final : public Directory {
   }
 
   const std::shared_ptr<DirectoryCore> core_;
+  const std::optional<size_t> watches_before_feeds_;
 };
 
 }  // namespace

@@ -73,7 +73,8 @@ class ServedWatch final : public CreationNumber, public std::enable_shared_from_
     if (const absl::Status taken = TakeEvent(); !taken.ok()) return Refuse(taken);
     if (!event_.has_value()) return;
     WatchEventMessage message{.kind = KindOf(*event_),
-                              .incomplete = event_->whole() && !event_->complete};
+                              .incomplete = event_->whole() && !event_->complete,
+                              .feed = use_ == WatchUse::kFeed};
     // Waiting changes of one kind share a message. Otherwise N members that start together would cost
     // the leader N² messages.
     do {
@@ -360,9 +361,12 @@ absl::Status ServeWatches(Registrar& registrar, const std::shared_ptr<internal::
   return internal::kDirectoryWatch.Register(
       registrar, [gate, open](const internal::WatchMessage& message, internal::WatchStream stream,
                               RequestContext& context) {
-        absl::StatusOr<Selector> selector = Selector::Parse(message.selector);
+        const bool feed = !message.feed.empty();
+        absl::StatusOr<Selector> selector = Selector::Parse(feed ? message.feed : message.selector);
         if (!selector.ok()) return stream.Finish(selector.status());
-        const WatchUse use = message.cache ? WatchUse::kCache : WatchUse::kReader;
+        const WatchUse use = feed            ? WatchUse::kFeed
+                             : message.cache ? WatchUse::kCache
+                                             : WatchUse::kReader;
         const auto watch =
             std::make_shared<ServedWatch>(gate, std::move(stream), *std::move(selector),
                                           message.follow ? use : WatchUse::kLookup);

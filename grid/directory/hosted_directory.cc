@@ -65,6 +65,9 @@ class PacedBackend final : public DirectoryBackend {
                                           SubscriptionSink& sink) override {
     return table_->Subscribe(selector, sink);
   }
+  std::optional<size_t> WatchesBeforeFeeds() const override {
+    return internal::kHostedWatchesBeforeFeeds;
+  }
   bool complete() const override { return table_->complete(); }
   void AddStats(DirectoryStats& stats) const override {
     table_->AddStats(stats);

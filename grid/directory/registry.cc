@@ -271,22 +271,25 @@ Entry Registry::Insert(Session& session, const RegisterCall& call) {
   if (call.name.realm() == kSystemRealm && ++session.system_names <= kFreeSystemNames) {
     ++free_entries_;
   }
-  Tell(entry);
+  // Feeds skip the re-registrations that the directory waits for, because they begin again after them.
+  Tell(entry, /*skips_feeds=*/call.claim != 0 && claiming_until_.contains(call.member));
   return entry;
 }
 
 template <typename Change>
-void Registry::ChangeViews(const Name& name, Change change) {
+void Registry::ChangeViews(const Name& name, Change change, bool skips_feeds) {
   internal::ForEachAbove(watches_by_key_, name, [&](const auto& watches) {
     for (Watch* watch : watches) {
+      if (skips_feeds && watch->use_ == WatchUse::kFeed) continue;
       change(watch->view_);
       if (watch->ready()) watch->notify_();
     }
   });
 }
 
-void Registry::Tell(const Entry& entry) {
-  ChangeViews(entry.name, [&](WatchView& view) { view.Put(entry); });
+void Registry::Tell(const Entry& entry, bool skips_feeds) {
+  ChangeViews(
+      entry.name, [&](WatchView& view) { view.Put(entry); }, skips_feeds);
 }
 
 absl::Status Registry::Update(const UpdateCall& call, TimePoint now) {
@@ -365,10 +368,9 @@ absl::StatusOr<std::unique_ptr<Registry::Watch>> Registry::StartWatch(
         absl::StrCat("too many watches: the limit max_watches is ", options_.limits.max_watches));
   }
   std::unique_ptr<Watch> watch(
-      new Watch(this, selector, options_.limits.max_watch_events, std::move(ready)));
-  watch->use_ = use;
+      new Watch(this, selector, options_.limits.max_watch_events, std::move(ready), use));
   ++watches_by_use_[use];
-  watch->view_.Reset(Resolve(selector, now));
+  watch->view_.Reset(Resolve(use == WatchUse::kFeed ? Selector() : selector, now));
   watches_.insert(watch.get());
   for (const std::string& key : IndexKeys(selector)) watches_by_key_[key].insert(watch.get());
   return watch;

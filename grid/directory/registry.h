@@ -173,10 +173,10 @@ class Registry {
   absl::Status OpenSession(const LeaseCall& call, TimePoint now);
   bool AwaitsMembers(TimePoint now) const;
   // Tells the watches of an entry that is new or has changed.
-  void Tell(const Entry& entry);
+  void Tell(const Entry& entry, bool skips_feeds = false);
   // Calls `change` with the view of every watch that may match `name`.
   template <typename Change>
-  void ChangeViews(const Name& name, Change change);
+  void ChangeViews(const Name& name, Change change, bool skips_feeds = false);
   void Remove(Session& session, const Name& name, uint64_t epoch);
   void RemoveAll(Session& session);
   void EndSession(Sessions::iterator found);
@@ -217,13 +217,16 @@ class Registry::Watch : public internal::CreationNumber {
  private:
   friend class Registry;
   Watch(Registry* registry, const Selector& selector, size_t max_events,
-        absl::AnyInvocable<void()> ready)
-      : registry_(registry), view_(selector, max_events), notify_(std::move(ready)) {}
+        absl::AnyInvocable<void()> ready, WatchUse use)
+      : registry_(registry),
+        view_(selector, max_events, use == WatchUse::kFeed),
+        notify_(std::move(ready)),
+        use_(use) {}
 
   Registry* const registry_;
   WatchView view_;
   absl::AnyInvocable<void()> notify_;
-  WatchUse use_ = WatchUse::kReader;
+  const WatchUse use_;
 };
 
 }  // namespace grid

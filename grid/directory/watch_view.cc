@@ -4,8 +4,10 @@
 
 namespace grid {
 
-WatchView::WatchView(Selector selector, size_t max_events)
-    : selector_(std::move(selector)), max_events_(std::max<size_t>(max_events, 1)) {}
+WatchView::WatchView(Selector selector, size_t max_events, bool changes_only)
+    : selector_(std::move(selector)),
+      max_events_(std::max<size_t>(max_events, 1) * (changes_only ? 20 : 1)),
+      changes_only_(changes_only) {}
 
 void WatchView::Reset(std::vector<Entry> entries, bool complete) {
   complete_ = complete;
@@ -26,7 +28,8 @@ void WatchView::Complete(std::vector<Entry> entries) {
     const auto found = known_.find(Key(entry.name, entry.epoch));
     return found != known_.end() && found->second == entry;
   };
-  if (entries.size() != known_.size() || !std::all_of(entries.begin(), entries.end(), known)) {
+  if (changes_only_ || entries.size() != known_.size() ||
+      !std::all_of(entries.begin(), entries.end(), known)) {
     return Reset(std::move(entries));
   }
   complete_ = true;
@@ -58,6 +61,7 @@ void WatchView::Apply(const WatchEvent& event) {
 void WatchView::Put(const Entry& entry) {
   // One whose attributes fit no longer has gone, as far as this watch is concerned.
   if (!selector_.Matches(entry)) return Remove(entry.name, entry.epoch);
+  if (changes_only_) return Push(WatchEvent::Kind::kAdded, entry);
   RemoveReplaced(entry);
   const auto [at, added] = known_.try_emplace(Key(entry.name, entry.epoch), entry);
   if (added) return Push(WatchEvent::Kind::kAdded, entry);
@@ -67,7 +71,8 @@ void WatchView::Put(const Entry& entry) {
 }
 
 void WatchView::Remove(const Name& name, uint64_t epoch) {
-  Erase(Key(name, epoch), /*replaced=*/false);
+  if (!changes_only_) return Erase(Key(name, epoch), /*replaced=*/false);
+  if (selector_.MatchesName(name)) Push(WatchEvent::Kind::kRemoved, {.name = name, .epoch = epoch});
 }
 
 void WatchView::Erase(const Key& key, bool replaced) {

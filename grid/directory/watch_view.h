@@ -50,7 +50,9 @@ struct WatchEvent {
 
 class WatchView {
  public:
-  WatchView(Selector selector, size_t max_events);
+  // With `changes_only` it keeps no entries, and passes every change on. An overflow then costs its
+  // reader many lookups, so 20 times `max_events` may wait.
+  WatchView(Selector selector, size_t max_events, bool changes_only = false);
 
   const Selector& selector() const { return selector_; }
 
@@ -87,6 +89,7 @@ class WatchView {
 
   const Selector selector_;
   const size_t max_events_;
+  const bool changes_only_;
   std::map<Key, Entry> known_;
   std::deque<WatchEvent> events_;  // empty while whole_
   bool filled_ = false;

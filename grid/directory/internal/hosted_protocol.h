@@ -103,7 +103,9 @@ struct WatchMessage {
   std::string selector = {};
   bool follow = true;  // false: the stream ends after the first event
   bool cache = false;  // WatchUse::kCache; missing in release 0.4 and earlier
-  MSGPACK_DEFINE_MAP(selector, follow, cache);
+  // WatchUse::kFeed: its selector. `selector` then matches nothing, for leaders up to release 0.7.
+  std::string feed = {};
+  MSGPACK_DEFINE_MAP(selector, follow, cache, feed);
 };
 // Changes of one kind, in order; or a kAll event, which may take several messages.
 struct WatchEventMessage {
@@ -114,7 +116,8 @@ struct WatchEventMessage {
   bool incomplete = false;  // of kAll: see DirectoryBackend::complete
   // The watch ends, as the directory is kept by that host; at most one. Without entries.
   std::vector<std::string> keeper = {};
-  MSGPACK_DEFINE_MAP(kind, more, entries, incomplete, keeper);
+  bool feed = false;  // confirms WatchMessage::feed
+  MSGPACK_DEFINE_MAP(kind, more, entries, incomplete, keeper, feed);
 };
 // Most entries in one message: 256 of the largest are some 5 MiB.
 inline constexpr size_t kEntriesPerMessage = 256;

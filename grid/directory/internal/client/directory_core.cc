@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/if_alive.h"
 #include "grid/directory/directory_metrics.h"
 #include "grid/directory/internal/client/directory_watch.h"
 #include "grid/directory/internal/client/held_registration.h"
@@ -17,6 +18,9 @@ namespace {
 
 // Hosts that start together wait for each other, about a second: that is no fault.
 constexpr uint32_t kQuietFailures = 4;
+// More than one, because an operation may fail for a reason of its own.
+constexpr size_t kMaxPollers = 4;
+constexpr std::chrono::milliseconds kProbePause{500};
 
 // Zeroes mean shares of the lease.
 DirectoryOptions WithDefaults(DirectoryOptions options) {
@@ -62,6 +66,7 @@ void DirectoryCore::Start() {
                                self->random_, guarded(&DirectoryCore::Renew));
     self->lapse_timer_.emplace(self->io_, *self->options_.clock,
                                guarded(&DirectoryCore::OnLapseTimer));
+    self->probe_timer_.emplace(self->io_, *self->options_.clock, guarded(&DirectoryCore::Probe));
     self->incarnation_ = NewIncarnation(*self->options_.clock, self->random_);
     self->backend_->OnFound([core = self.get()] {
       core->Renew();
@@ -349,6 +354,37 @@ void DirectoryCore::WakeAll() {
   for (const auto& loop : loops) loop->Wake();
 }
 
+bool DirectoryCore::MayPoll(const RetryLoop* loop) {
+  if (pollers_.size() < kMaxPollers) pollers_.insert(loop);
+  return pollers_.contains(loop);
+}
+
+void DirectoryCore::OnPollerEnded(const RetryLoop* loop, bool answered) {
+  if (pollers_.erase(loop) == 0 || stopped_) return;
+  // Without an answer, only one other operation takes its place.
+  for (const auto& other : loops_) {
+    if (other->EndSleep() && !answered) return;
+  }
+}
+
+void DirectoryCore::ProbeLater() {
+  if (!std::exchange(probing_, true)) probe_timer_->Set(Now() + kProbePause);
+}
+
+void DirectoryCore::Probe() {
+  backend_->Resolve(Selector(), options_.attempt, IfAlive(this, &DirectoryCore::OnProbed));
+}
+
+void DirectoryCore::OnProbed(const absl::StatusOr<std::vector<Entry>>& found) {
+  probing_ = false;
+  if (stopped_) return;
+  const bool complete = found.ok() && backend_->complete();
+  const auto watches = watches_;
+  for (const auto& [address, watch] : watches) {
+    if (watch->awaits_completion()) complete ? watch->Subscribe() : ProbeLater();
+  }
+}
+
 // --- Register ---
 
 // One Register: it may be sent several times, and be given up while the answer is on its way.
@@ -504,7 +540,8 @@ std::optional<std::vector<Entry>> DirectoryCore::LastSeen(const Selector& select
                                                           const std::string& text) {
   // A watch knows of it later than any Resolve.
   for (const auto& [address, watch] : watches_) {
-    if (watch->view().filled() && watch->view().selector() == selector) {
+    if (watch->use() != WatchUse::kFeed && watch->view().filled() &&
+        watch->view().selector() == selector) {
       return watch->view().Entries();
     }
   }
@@ -527,7 +564,8 @@ void DirectoryCore::Remember(const std::string& text, const std::vector<Entry>& 
 absl::StatusOr<Watcher> DirectoryCore::Watch(Selector selector, WatchUse use) {
   if (absl::Status status = selector.Check(); !status.ok()) return status;
   const size_t all = stats_[&DirectoryStats::watches].fetch_add(1);
-  if ((use == WatchUse::kReader ? readers_++ : all) >= options_.limits.max_watches) {
+  if (use != WatchUse::kFeed &&
+      (use == WatchUse::kReader ? readers_++ : all) >= options_.limits.max_watches) {
     readers_ -= use == WatchUse::kReader;
     --stats_[&DirectoryStats::watches];
     ++stats_[&DirectoryStats::watch_limit];
@@ -572,6 +610,7 @@ void DirectoryCore::EndAll(const absl::Status& why) {
   SetUp(false);
   renew_timer_.reset();
   lapse_timer_.reset();
+  probe_timer_.reset();
   LoseAll(why);
   const auto loops = loops_;
   for (const auto& loop : loops) loop->End(why);

@@ -108,6 +108,12 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   void Forget(HeldRegistration* hold);
   void Forget(DirectoryWatch* watch);
   void Forget(RetryLoop* loop);
+  // Of the operations that fail repeatedly, only a few poll the directory. True: `loop` is one of them.
+  // The others are woken when one of these ends.
+  bool MayPoll(const RetryLoop* loop);
+  void OnPollerEnded(const RetryLoop* loop, bool answered);
+  // Asks soon whether the directory is complete, which it does not announce, for all watches together.
+  void ProbeLater();
   // Counts registrations that the table lacks and that are not lost.
   void CountDetached(int64_t change) { detached_ += change; }
   // A batch of claims has ended.
@@ -132,6 +138,8 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   std::shared_ptr<RetryLoop> StartLoop(TimePoint deadline, RetryLoop::Attempt attempt,
                                        RetryLoop::Done finished);
   void WakeAll();
+  void Probe();
+  void OnProbed(const absl::StatusOr<std::vector<Entry>>& found);
   void EndAll(const absl::Status& why);
   // Drops everything that belongs to the thread, even if handles remain.
   void LetGo();
@@ -190,6 +198,9 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   absl::Status why_down_;
   std::set<std::shared_ptr<HeldRegistration>, OldestFirst> holds_;
   std::set<std::shared_ptr<RetryLoop>, OldestFirst> loops_;
+  std::set<const RetryLoop*> pollers_;
+  std::optional<LoopTimer> probe_timer_;
+  bool probing_ = false;  // the timer is set, or the probe is in flight
   std::map<DirectoryWatch*, std::shared_ptr<DirectoryWatch>, OldestFirst> watches_;
   std::map<std::string, std::vector<Entry>> cache_;  // by selector
   std::list<std::string> cached_;                    // the oldest first

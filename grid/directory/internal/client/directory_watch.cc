@@ -6,23 +6,17 @@
 #include "grid/base/if_alive.h"
 
 namespace grid::internal {
-namespace {
-
-// The directory does not announce that it is complete, so a watch has to ask.
-constexpr std::chrono::milliseconds kProbePause{500};
-
-}  // namespace
 
 DirectoryWatch::DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector, WatchUse use)
     : EventWatch(core->io(), core->gate()),
       core_(std::move(core)),
       use_(use),
-      view_(std::move(selector), core_->options().limits.max_watch_events) {}
+      view_(std::move(selector), core_->options().limits.max_watch_events, use == WatchUse::kFeed) {
+}
 
 void DirectoryWatch::Start() {
   retry_.emplace(core_->io(), *core_->options().clock, core_->options().back_off, core_->random(),
                  [this] { Subscribe(); });
-  probe_.emplace(core_->io(), *core_->options().clock, [this] { Probe(); });
   Subscribe();
 }
 
@@ -44,7 +38,6 @@ std::optional<WatchEvent> DirectoryWatch::Take() {
 
 void DirectoryWatch::OnEnded() {
   retry_.reset();
-  probe_.reset();
   subscription_.reset();
   SetInterrupted(false);
   core_->Forget(this);
@@ -53,23 +46,12 @@ void DirectoryWatch::OnEnded() {
 void DirectoryWatch::OnAll(std::vector<Entry> entries) { Reset(std::move(entries), true); }
 void DirectoryWatch::OnIncomplete(std::vector<Entry> entries) { Reset(std::move(entries), false); }
 
-void DirectoryWatch::Probe() {
-  core_->backend().Resolve(Selector(), core_->options().attempt,
-                           IfAlive(this, &DirectoryWatch::OnProbed));
-}
-
-void DirectoryWatch::OnProbed(const absl::StatusOr<std::vector<Entry>>& found) {
-  if (ended() || interrupted_ || view_.complete()) return;
-  if (found.ok() && core_->backend().complete()) return Subscribe();
-  probe_->Set(core_->Now() + kProbePause);
-}
-
 void DirectoryWatch::Reset(std::vector<Entry> entries, bool complete) {
   retry_->Succeeded();
   const bool probed = view_.filled() && !interrupted_ && !view_.complete();
   if (view_.filled() && !probed) ++core_->stats()[&DirectoryStats::resubscribed];
   SetInterrupted(false);
-  complete ? probe_->Clear() : probe_->Set(core_->Now() + kProbePause);
+  if (!complete) core_->ProbeLater();
   for (const Entry& entry : entries) core_->SawEpoch(entry.epoch);
   if (probed && complete) {
     view_.Complete(std::move(entries));
@@ -97,6 +79,9 @@ void DirectoryWatch::OnEnd(absl::Status why) {
                                             ": ", why.message()));
   SetInterrupted(true);
   retry_->SetAfterFailure();
+  if (use_ != WatchUse::kFeed || !view_.complete()) return;
+  view_.Reset({}, /*complete=*/false);
+  Deliver();
 }
 
 void DirectoryWatch::SetInterrupted(bool interrupted) {

@@ -24,6 +24,9 @@ class DirectoryWatch final : public CreationNumber,
   void Start();
   // Ends the pause of an interrupted watch early: the directory can be reached again.
   void Wake();
+  // Whether it has an incomplete list. It must then subscribe again once the directory is complete.
+  bool awaits_completion() const { return !ended() && !interrupted_ && !view_.complete(); }
+  void Subscribe();
   const WatchView& view() const { return view_; }
 
   void OnAll(std::vector<Entry> entries) override;
@@ -36,11 +39,7 @@ class DirectoryWatch final : public CreationNumber,
  private:
   std::optional<WatchEvent> Take() override;
   void OnEnded() override;
-  void Subscribe();
   void Reset(std::vector<Entry> entries, bool complete);
-  // Asks whether the directory is complete by now, and then subscribes again.
-  void Probe();
-  void OnProbed(const absl::StatusOr<std::vector<Entry>>& found);
   void SetInterrupted(bool interrupted);
 
   const std::shared_ptr<DirectoryCore> core_;
@@ -49,7 +48,6 @@ class DirectoryWatch final : public CreationNumber,
   bool interrupted_ = false;
   // From Start to the end.
   std::optional<RetryTimer> retry_;
-  std::optional<LoopTimer> probe_;
   std::unique_ptr<Subscription> subscription_;
 };
 

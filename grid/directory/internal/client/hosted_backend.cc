@@ -49,11 +49,13 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
 
   void Start(const Connection& server, const Selector& selector,
              std::chrono::milliseconds timeout) {
+    const bool feed = sink_.use() == WatchUse::kFeed;
     absl::StatusOr<WatchReaderStream> stream =
         kDirectoryWatch.Open(server,
-                             {.selector = selector.ToString(),
+                             {.selector = feed ? Selector().ToString() : selector.ToString(),
                               .follow = follow_,
-                              .cache = sink_.use() == WatchUse::kCache},
+                              .cache = sink_.use() == WatchUse::kCache,
+                              .feed = feed ? selector.ToString() : ""},
                              {.timeout = timeout, .priority = Priority::kControl});
     if (!stream.ok()) {
       gate_->PostTo(weak_from_this(),
@@ -97,6 +99,10 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
       return NotLeaderError(keeper.empty() ? "the directory has no leader at the moment"
                                            : "the directory leader has changed",
                             keeper);
+    }
+    if (sink_.use() == WatchUse::kFeed && !message.feed) {
+      return WithDelivery(absl::InvalidArgumentError("the directory leader's release has no feeds"),
+                          Delivery::kRejected, /*remote=*/true);
     }
     std::vector<Entry> entries;
     for (EntryMessage& part : message.entries) {
@@ -260,6 +266,7 @@ class HostedBackend final : public DirectoryBackend {
   }
 
   bool complete() const override { return complete_; }
+  std::optional<size_t> WatchesBeforeFeeds() const override { return kHostedWatchesBeforeFeeds; }
 
   std::unique_ptr<Subscription> Subscribe(const Selector& selector,
                                           SubscriptionSink& sink) override {

@@ -25,7 +25,7 @@ RetryLoop::RetryLoop(std::shared_ptr<DirectoryCore> core, TimePoint deadline, At
 void RetryLoop::Run() {
   const TimePoint now = core_->Now();
   if (now >= deadline_) return OnTimer();
-  pausing_ = false;
+  pausing_ = sleeping_ = false;
   // No attempt lasts beyond the deadline, so one timer does for both.
   deadline_ == TimePoint::max() ? timer_.Clear() : timer_.Set(deadline_);
   attempt_(
@@ -38,7 +38,16 @@ void RetryLoop::OnAttempted(absl::Status status) {
   if (!MayPass(status)) return End(std::move(status));
   last_ = std::move(status);
   pausing_ = true;
-  timer_.SetAfterFailure(deadline_);
+  // A sleeper still tries after the time of an attempt, in case the pollers fail for another reason.
+  sleeping_ = timer_.failures() > 0 && !core_->MayPoll(this);
+  sleeping_ ? timer_.Set(std::min<TimePoint>(deadline_, core_->Now() + core_->options().attempt))
+            : timer_.SetAfterFailure(deadline_);
+}
+
+bool RetryLoop::EndSleep() {
+  if (!std::exchange(sleeping_, false)) return false;
+  timer_.Set(core_->Now());
+  return true;
 }
 
 void RetryLoop::Wake() {
@@ -61,6 +70,7 @@ void RetryLoop::End(absl::Status why) {
   pausing_ = false;
   timer_.Clear();
   core_->Forget(this);
+  core_->OnPollerEnded(this, /*answered=*/!MayPass(why));
   // Not the attempt: it may be what called us.
   finished(std::move(why));
 }

@@ -34,6 +34,8 @@ class RetryLoop final : public CreationNumber, public std::enable_shared_from_th
   void Run();
   // Ends a pause early: the reason for the last failure may be gone.
   void Wake();
+  // The same in a later event, if it has left the polling to other operations. False if it has not.
+  bool EndSleep();
   // Gives up: calls `finished` with `why` before it returns, unless the loop is over. The result of
   // a pending attempt is ignored.
   void End(absl::Status why);
@@ -48,6 +50,7 @@ class RetryLoop final : public CreationNumber, public std::enable_shared_from_th
   Done finished_;  // null once called
   RetryTimer timer_;
   bool pausing_ = false;
+  bool sleeping_ = false;  // it pauses until a poller has ended
   absl::Status last_;
 };
 

@@ -40,6 +40,8 @@ class EtcdBackend final : public DirectoryBackend {
   void Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) override;
   std::unique_ptr<Subscription> Subscribe(const Selector& selector,
                                           SubscriptionSink& sink) override;
+  // Each watch takes a connection.
+  std::optional<size_t> WatchesBeforeFeeds() const override { return 32; }
   void AddStats(DirectoryStats& stats) const override;
 
  private:

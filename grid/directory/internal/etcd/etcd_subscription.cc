@@ -27,7 +27,9 @@ class EtcdSubscription final : public Subscription {
         attempt_(attempt),
         sink_(sink),
         timer_(io, gateway_->clock(), [this] { CheckProgress(); }) {
-    gateway_->Ask("/v3/kv/range", etcd::Range(range_.begin, range_.end), attempt_,
+    // A feed needs only the revision, so it reads a single key.
+    gateway_->Ask("/v3/kv/range",
+                  etcd::Range(range_.begin, feed_ ? range_.begin + '\0' : range_.end), attempt_,
                   [this, alive = alive_](const absl::StatusOr<json::object>& answer) {
                     if (*alive) OnSnapshot(answer);
                   });
@@ -40,7 +42,7 @@ class EtcdSubscription final : public Subscription {
     std::vector<Entry> entries;
     for (const json::object& pair : etcd::Pairs(*answer)) {
       std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
-      if (!entry.has_value()) continue;
+      if (!entry.has_value() || feed_) continue;
       epochs_.insert_or_assign(EtcdBytes(pair, "key"), std::pair(entry->name, entry->epoch));
       entries.push_back(*std::move(entry));
     }
@@ -53,6 +55,7 @@ class EtcdSubscription final : public Subscription {
     json::object create = etcd::Range(range_.begin, range_.end);
     // Newer releases of etcd report no progress to a watch that starts at a future revision.
     create["start_revision"] = std::to_string(seen_);
+    if (feed_) create["prev_kv"] = true;
     known_ = seen_;
     endpoint_ = gateway_->endpoint();
     duplex_ = gateway_->duplex_watches();
@@ -119,6 +122,7 @@ class EtcdSubscription final : public Subscription {
     const std::string key = EtcdBytes(pair, "key");
     const auto known = epochs_.find(key);
     if (JsonText(event, "type") == "DELETE") {
+      if (feed_) return OnDeleted(JsonObject(event, "prev_kv"));
       if (known == epochs_.end()) return;
       const auto [name, epoch] = known->second;
       epochs_.erase(known);
@@ -126,8 +130,15 @@ class EtcdSubscription final : public Subscription {
     }
     std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
     if (!entry.has_value()) return;
-    epochs_.insert_or_assign(key, std::pair(entry->name, entry->epoch));
+    if (!feed_) epochs_.insert_or_assign(key, std::pair(entry->name, entry->epoch));
     sink_.OnPut(*std::move(entry));
+  }
+
+  void OnDeleted(const json::object& previous) {
+    // Report a gap if etcd has compacted the deleted value, because only that has the epoch.
+    if (previous.empty()) return sink_.OnAll({});
+    if (const auto entry = etcd::EntryOf(prefix_, previous))
+      sink_.OnRemove(entry->name, entry->epoch);
   }
 
   const std::shared_ptr<EtcdGateway> gateway_;
@@ -135,6 +146,7 @@ class EtcdSubscription final : public Subscription {
   const etcd::EtcdRange range_;
   const Duration attempt_;
   SubscriptionSink& sink_;
+  const bool feed_ = sink_.use() == WatchUse::kFeed;
   std::map<std::string, std::pair<Name, uint64_t>> epochs_;  // what was told, by key
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::unique_ptr<HttpExchange> stream_;

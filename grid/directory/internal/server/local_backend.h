@@ -35,6 +35,7 @@ class LocalBackend final : public DirectoryBackend {
   bool complete() const override { return complete_; }
   std::unique_ptr<Subscription> Subscribe(const Selector& selector,
                                           SubscriptionSink& sink) override;
+  std::optional<size_t> WatchesBeforeFeeds() const override { return kHostedWatchesBeforeFeeds; }
   void Close() override { gate_->Close(); }
 
  private:
