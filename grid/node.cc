@@ -493,6 +493,11 @@ Recipients Node::To(Selector selector, Routing routing, CallPolicy policy) const
   return actors().To(std::move(selector), std::move(routing), policy);
 }
 
+Publisher Node::Topic(std::string_view path) const {
+  if (!inside_->HasParts()) return Publisher(Recipients::Refusing(inside_->NoPartsError("Topic")));
+  return actors().Topic(path);
+}
+
 absl::StatusOr<ActorHandle> Node::Subscribe(std::string_view topic, ActorFactory factory) {
   std::random_device random;
   absl::StatusOr<Name> name =

@@ -139,10 +139,15 @@ class Node {
   // them.
   Recipients To(Selector selector, Routing routing = {}, CallPolicy policy = {}) const;
 
+  // Returns this node's shared publisher of a topic; see ActorSystem::Topic. It fails as To does.
+  //
+  //   absl::Status sent = co_await node.Topic("chat/room7").Send(kLine, text);
+  Publisher Topic(std::string_view path) const;
+
   // Calls `function` for each message that is published to `topic` from now on (actor/publisher.h).
   // It may be a coroutine, and must not block; see Hears in actor/subscriber.h. Blocks until the
   // subscription is registered, and returns the handle that stops it. Call it after Start, and not on
-  // one of the node's own threads.
+  // one of the node's own threads. It skips other types that a Publisher sends to all subscribers.
   //
   //   node.Subscribe("shop/news", kNews, [](const std::string& text) { Show(text); });
   template <typename Req, typename Function>

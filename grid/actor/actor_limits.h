@@ -16,12 +16,14 @@ struct ActorLimits {
   size_t max_waiting_calls = 10'000;  // of these, the ones that wait for a target
   size_t max_targets = 100'000;       // of one message
   size_t max_fan_out = 64;            // members that one message is in flight to, at a time
-  // Distinct selectors and shared names that are watched. Others are looked up for each use.
+  // Distinct selectors and shared names that are watched. Further plain Under selectors share feeds of
+  // changes, and so many of them refresh at once after a failover. Others are looked up for each use.
   size_t max_handles = 1'000;
   // Outcomes kept to answer repeated calls (CallPolicy::deduplicate), and their bytes.
   size_t max_remembered = 100'000;
   size_t max_remembered_bytes = size_t{64} << 20;
-  // Names whose location is kept although they have no handle. Each takes about 600 bytes.
+  // Names whose location is kept although they have no handle. Each takes about 600 bytes. Half as many
+  // publishers of ActorSystem::Topic are kept.
   size_t max_locations = 250'000;
   // Stop hooks (Actor::BeforeStop) that run at a time. Further ones wait. 0 counts as 1.
   // Each second in which no hook ends admits as many more, but only of actors that are awaited.

@@ -48,6 +48,8 @@ constexpr FieldMetric<ActorStats> kActors[] = {
      &ActorStats::cancelled},
     {{"actor_unknown_type", kCounter, "Messages of a type for which the actor has no handler"},
      &ActorStats::unknown_type},
+    {{"actor_skipped_type", kCounter, "Publications that a subscriber of another type has skipped"},
+     &ActorStats::skipped_type},
     {{"actor_starved", kCounter, "Seconds in which handlers occupied all actor threads"},
      &ActorStats::starved},
     {{"actor_leases_lost", kCounter, "Actors and mailboxes that lost their lease"},

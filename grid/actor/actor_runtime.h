@@ -74,6 +74,7 @@ struct ActorRuntime {
   std::atomic<uint64_t> lost{0};  // messages that were dropped when no sender waited for them
   const std::shared_ptr<HookPermits> hook_permits = std::make_shared<HookPermits>(alarms);
   std::atomic<bool> member_stops{false};
+  LogOnce skipped_types;
   // Set by the test kit before it destroys a member, so that actors end without OnStop.
   bool crashed = false;
   std::atomic<bool> cuts_backlogs{false};  // a stop needs the rest of its time for the stop hooks

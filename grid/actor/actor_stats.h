@@ -87,6 +87,7 @@ struct ActorStats {
   // The milliseconds past that deadline, of the 100 names with most. Not a metric.
   std::map<std::string, uint64_t> stuck_by_name = {};
   uint64_t revivals_waiting = 0;  // gauge: actors that Kind::revive has yet to start again
+  uint64_t skipped_type = 0;      // publications that a subscriber of another type has skipped
 };
 
 }  // namespace grid

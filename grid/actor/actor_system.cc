@@ -60,6 +60,11 @@ Recipients ActorSystem::To(std::string_view name, CallPolicy policy) const {
   return core_->To(name, policy);
 }
 
+Publisher ActorSystem::Topic(std::string_view path) const {
+  return core_->publishers().Of(
+      path, [this](Path parsed) { return To(Selector::Under(std::move(parsed)), Routing::All()); });
+}
+
 void ActorSystem::StartCalleesBy(const KindStarter& starter) {
   core_->SetCalleeStarter(starter.callee_starter());
   starter.ObserveMembers([weak = std::weak_ptr(core_->env())](const MembershipView& view) {

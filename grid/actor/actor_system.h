@@ -36,6 +36,7 @@
 #include "grid/actor/actor_options.h"
 #include "grid/actor/actor_stats.h"
 #include "grid/actor/mailbox.h"
+#include "grid/actor/publisher.h"
 #include "grid/actor/recipients.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
@@ -129,6 +130,13 @@ class ActorSystem {
 
   // The same for the actor `name`. If the name is invalid, every operation fails with that error.
   Recipients To(std::string_view name, CallPolicy policy = {}) const;
+
+  // Returns this system's shared Publisher for all subscribers below `path`, with default options. Its
+  // publications keep their order, also if the handle is not kept. A subscription on this node gets
+  // every later publication; one on another node becomes known a moment after it has begun. If `path`
+  // is invalid, every publication fails with that error. The system keeps up to half of
+  // ActorLimits::max_locations publishers that have neither a handle nor work.
+  Publisher Topic(std::string_view path) const;
 
   // Enables activation on demand: a Call or Send to a single name that has no actor starts it
   // through `starter`, if its Kind has Activation::OnCall. The system also learns which members

@@ -148,7 +148,7 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
     std::lock_guard lock(mutex_);
     return refusing_;
   }
-  void OnStarted(const Name& name, absl::StatusOr<uint64_t> started,
+  void OnStarted(const Name& name, Holding holding, absl::StatusOr<uint64_t> started,
                  Completion<StartAnswer> completion);
 
   // Earlier tables stay, because pointers to their kinds are in use.
@@ -218,10 +218,10 @@ void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> com
       std::move(completion),
       internal::ToAnswer(StartAnswer::kFailed, HostClosedError("start"), Delivery::kMaybeExecuted));
   Completion<absl::StatusOr<uint64_t>> started(
-      [self = shared_from_this(), name,
+      [self = shared_from_this(), name, holding = options.holding,
        completion = std::move(completion)](absl::StatusOr<uint64_t> epoch) mutable {
         --self->totals_[&KindHostStats::under_way];
-        self->OnStarted(name, std::move(epoch), std::move(completion));
+        self->OnStarted(name, holding, std::move(epoch), std::move(completion));
       });
   // The Kind is the table's, which the actor may outlive.
   ActorFactory factory =
@@ -230,11 +230,14 @@ void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> com
   actors_->StartActor(name, std::move(factory), std::move(options), std::move(started));
 }
 
-void KindHost::Core::OnStarted(const Name& name, absl::StatusOr<uint64_t> started,
+void KindHost::Core::OnStarted(const Name& name, Holding holding, absl::StatusOr<uint64_t> started,
                                Completion<StartAnswer> completion) {
   if (started.ok()) {
     ++totals_[&KindHostStats::started];
-    return completion({.what = StartAnswer::kStarted, .member = self_, .epoch = *started});
+    return completion({.what = StartAnswer::kStarted,
+                       .member = self_,
+                       .epoch = *started,
+                       .exclusive = holding == Holding::kExclusive});
   }
   if (const auto holder = HolderOf(started.status())) {
     ++totals_[&KindHostStats::already_running];

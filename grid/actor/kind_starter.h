@@ -74,6 +74,7 @@ struct StartResult {
   bool already_running = false;
   std::string member = {};  // where it runs
   uint64_t epoch = 0;
+  bool exclusive = false;  // the host has started it, and has confirmed that its name is exclusive
 };
 
 struct StopRequest {

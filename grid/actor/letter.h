@@ -59,6 +59,8 @@ struct Sender {
   // Trace and metadata of the message (Recipients::With); null: none.
   std::shared_ptr<const KeptCallMeta> meta = {};
   Priority priority = Priority::kDefault;  // inherited from a parent call
+  // The publication goes to all subscribers, and not to one of each group. Not set for isolated actors.
+  bool for_all = false;
 };
 
 // The result that the sender gets: a response, or an error with its delivery class.

@@ -35,6 +35,8 @@ absl::Status PublishReport::status() const {
 Publisher::Publisher(const Recipients& to, const PublisherOptions& options)
     : core_(internal::PublisherCore::Make(to.core_, options, to.refusal_)) {}
 
+absl::Status Publisher::CheckMayBlock() const { return Recipients(core_->to()).CheckMayBlock(); }
+
 PublisherStats Publisher::Stats() const { return core_->Stats(); }
 
 void internal::StartPublish(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,

@@ -65,6 +65,7 @@
 #include "grid/actor/publication.h"
 #include "grid/actor/recipients.h"
 #include "grid/actor/target.h"
+#include "handlers/blocking_call.h"
 #include "handlers/completion.h"
 #include "handlers/internal/given.h"
 #include "handlers/typed.h"
@@ -140,6 +141,7 @@ struct PublisherStats {
 namespace internal {
 
 class PublisherCore;
+class TopicTable;
 using PublishCompletion = Completion<absl::StatusOr<PublishReport>>;
 // Called at most once, when a publication waits only for absent subscribers. `pass` ends that wait,
 // and the publication then fails with an error like `failure`.
@@ -192,6 +194,15 @@ class Publisher {
                                                    Recipients::Encoded<NoPayload>(type, *given));
   }
 
+  // Send for threads that may block. It fails where Recipients::SendBlocking does.
+  template <typename Req, typename Resp>
+  absl::Status SendBlocking(const MessageType<Req, Resp>& type,
+                            const std::type_identity_t<Req>& message) const {
+    if (absl::Status may = CheckMayBlock(); !may.ok()) return may;
+    return BlockingCall<absl::Status>(
+        [&](auto handler) { Send(type, message, std::move(handler)); });
+  }
+
   // Sends the same message again, with its original number, to the subscribers that `report` lists
   // as failed. They are selected by name, so all holders of such a name get it. If more names have
   // failed than a Selector can hold, all subscribers get it. A subscriber that already had the
@@ -213,6 +224,9 @@ class Publisher {
  private:
   template <typename Item>
   friend class Producer;
+  friend class internal::TopicTable;
+
+  absl::Status CheckMayBlock() const;
 
   template <typename Req, typename Resp, typename Token>
   auto Start(const MessageType<Req, Resp>& type, const Req& message,

@@ -11,6 +11,7 @@
 #include <functional>
 #include <map>
 #include <mutex>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -62,6 +63,19 @@ class FailureLogLimit {
   std::mutex mutex_;
   LogLimit each_ ABSL_GUARDED_BY(mutex_){std::chrono::seconds(10), 1000, 10};
   LogLimit all_ ABSL_GUARDED_BY(mutex_){std::chrono::seconds(10), 1, 100};
+};
+
+// Lets each of the first 100 subjects be logged once. Any thread.
+class LogOnce {
+ public:
+  bool IsNew(std::string_view subject) {
+    const std::lock_guard lock(mutex_);
+    return seen_.size() < 100 && !seen_.contains(subject) && seen_.emplace(subject).second;
+  }
+
+ private:
+  std::mutex mutex_;
+  std::set<std::string, std::less<>> seen_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace internal

@@ -167,6 +167,7 @@ class ActorCell final : public ResidentBox {
   void StopIfIdle(bool has_permit = false);
   Next Take(std::optional<Letter>& letter);
   const Actor::Behaviour* Examine(Letter& letter, const TurnClock& time);
+  void OnUnknownType(Letter& letter);
   LetterCounters& CountersOf(const Letter& letter);
   // These enclose a handler, for EarliestDeadline. EndCall takes the result of BeginCall.
   TimePoint BeginCall(const Letter& letter);

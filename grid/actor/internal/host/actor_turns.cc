@@ -7,6 +7,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_cell.h"
 #include "grid/base/timeouts.h"
@@ -134,8 +135,7 @@ const Actor::Behaviour* ActorCell::Examine(Letter& letter, const TurnClock& time
   begun_through_.store(letter.arrived, std::memory_order_relaxed);
   const Actor::Behaviour* const behaviour = actor_->Find(letter.type());
   if (behaviour == nullptr) {
-    Count(runtime_->counters[&ActorStats::unknown_type]);
-    letter.reply.Refuse(UnknownTypeError(name().text(), letter.type()));
+    OnUnknownType(letter);
     return nullptr;
   }
   last_actor_.store(actor_.get(), std::memory_order_relaxed);
@@ -144,6 +144,25 @@ const Actor::Behaviour* ActorCell::Examine(Letter& letter, const TurnClock& time
   counters.Begin(letter.body().size(), now - letter.arrived);
   letter.reply.Observe(answers_, &counters);
   return behaviour;
+}
+
+void ActorCell::OnUnknownType(Letter& letter) {
+  // A subscriber of Node::Subscribe has one type, and its topic may carry others. In a consumer group a
+  // skip would lose the message.
+  if (letter.sender == nullptr || !letter.sender->for_all ||
+      !options_.attributes.contains(kSingleUseName)) {
+    Count(runtime_->counters[&ActorStats::unknown_type]);
+    return letter.reply.Refuse(UnknownTypeError(name().text(), letter.type()));
+  }
+  Count(runtime_->counters[&ActorStats::skipped_type]);
+  if (runtime_->skipped_types.IsNew(letter.type())) {
+    runtime_->log->Log(
+        LogLevel::kWarning,
+        absl::StrCat("subscriber ", name().text(), " skips the publications of type \"",
+                     absl::Utf8SafeCHexEscape(std::string(letter.type())),
+                     "\", because it has subscribed to another type"));
+  }
+  if (letter.reply) letter.reply.Answer(Buffer());
 }
 
 LetterCounters& ActorCell::CountersOf(const Letter& letter) {

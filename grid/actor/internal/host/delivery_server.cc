@@ -31,7 +31,8 @@ std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
     Sender sender{.process = process,
                   .actor = arrived.from,
                   .publication = arrived.publication,
-                  .priority = context.priority()};
+                  .priority = context.priority(),
+                  .for_all = arrived.header.for_all && arrived.publication.has_value()};
     if (!context.meta().empty()) {
       sender.meta = std::make_shared<const KeptCallMeta>(context.meta());
     }

@@ -43,6 +43,7 @@ std::string_view GroupOf(const Name& name, size_t segments) {
 
 Candidate::Candidate(const Entry& entry, std::string_view self)
     : Destination({.name = entry.name, .member = entry.member, .epoch = entry.epoch}),
+      incarnation(entry.incarnation),
       here(entry.member == self),
       exclusive(entry.holding == Holding::kExclusive),
       single_use(entry.attributes.contains(kSingleUseName)),

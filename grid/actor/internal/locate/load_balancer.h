@@ -58,7 +58,8 @@ struct Candidate : Destination {
   // another member.
   std::pair<uint64_t, uint64_t> Score(std::string_view key) const;
 
-  const bool here;  // in our own process
+  const uint64_t incarnation;  // of its member's session
+  const bool here;             // in our own process
   const bool exclusive;
   const bool single_use;     // see kSingleUseName
   const bool follows_actor;  // see kFollowsActor

@@ -1,5 +1,6 @@
 #include "grid/actor/internal/locate/location.h"
 
+#include <chrono>
 #include <mutex>
 #include <set>
 #include <utility>
@@ -53,12 +54,17 @@ struct Location::Details {
   // between the two events would miss that name.
   std::vector<Entry> replaced;
 
+  // In place of the watch. It then is `watched` from a covered lookup on, and through one refresh.
+  enum class Feed : uint8_t { kNone, kAfterGap, kCovers } feed = Feed::kNone;
+  bool fed() const { return feed != Feed::kNone; }
+
   // The lookup in flight.
   bool asking = false, ask_again = false;
   std::vector<Callback> asked, asked_next;
   // What has changed since it began, so that its answer may be out of date.
   std::set<TargetKey> changed;
   bool all_changed = false;
+  bool changed_before_gap = false;  // then `changed` may itself be out of date
 };
 
 Location::Location(std::shared_ptr<LocationTable> table, Name name)
@@ -98,6 +104,7 @@ bool Location::Update() {
   if (!d.watchable && d.reachable) holder_ = d.targets.Holders(*name_).back();
   holder_address_.store(holder_.get(), std::memory_order_relaxed);
   current_.store(!closed_ && (d.watched || holder_ != nullptr), std::memory_order_release);
+  outdated_ = d.fed() && d.has_all && !d.watched;
   version_.store(d.targets.version(), std::memory_order_release);
   if (holder_ != nullptr && !d.asking) details_ = nullptr;
   return changed;
@@ -116,7 +123,8 @@ TargetFacts Location::facts() {
           .known = d.present,
           .followed = d.watched && d.has_all && !d.incomplete,
           .expected = d.incomplete || d.present,
-          .gone_since = d.gone_since};
+          .gone_since = d.gone_since,
+          .unconfirmed = d.feed == Details::Feed::kAfterGap && d.incomplete};
 }
 
 void Location::Put(const Entry& entry, bool news) {
@@ -127,6 +135,8 @@ void Location::Put(const Entry& entry, bool news) {
     d.targets.RemoveIf([&](const Candidate& other) { return exclusive || other.exclusive; });
     d.watchable |= !exclusive;
   }
+  if (!known && d.fed() && (d.feed == Details::Feed::kAfterGap ? d.had_all : !CanRefresh()))
+    RemoveReplaced(entry);
   d.added |= !known;
   Candidate& candidate = d.targets.Put(entry, news);
   if (!known)
@@ -153,13 +163,14 @@ void Location::Refresh(Callback asked) {
 void Location::Ask() {
   Details& d = *details_;
   d.asking = true;
-  d.ask_again = d.all_changed = false;
+  d.ask_again = d.all_changed = d.changed_before_gap = false;
+  if (!d.watcher.has_value()) JoinFeed(/*denied=*/false);
   d.asked.swap(d.asked_next);
   d.changed.clear();
   table_->LookUp(shared_from_this(), d.selector);
 }
 
-void Location::OnResolved(const absl::StatusOr<Resolution>& resolution) {
+void Location::OnResolved(const absl::StatusOr<Resolution>& resolution, bool covered) {
   std::vector<Callback> asked;
   bool changed = false;
   {
@@ -168,6 +179,10 @@ void Location::OnResolved(const absl::StatusOr<Resolution>& resolution) {
     Details& d = *details_;
     asked.swap(d.asked);
     if (resolution.ok()) Take(*resolution);
+    if (d.feed == Details::Feed::kAfterGap) {
+      d.watched = covered && !d.changed_before_gap;
+      if (d.watched) d.feed = Details::Feed::kCovers;
+    }
     d.asking = false;
     if (d.ask_again) Ask();
     changed = Update();
@@ -182,7 +197,7 @@ void Location::Take(const Resolution& resolution) {
   const bool had_all = d.has_all;
   d.incomplete = !complete;
   // A watch keeps a complete list complete, even while it is interrupted.
-  d.has_all = complete || (d.watched && had_all);
+  d.has_all = complete || ((d.watched || d.fed()) && had_all);
   // The directory's cache is no newer than this one.
   if (resolution.stale && (d.filled || name_.has_value())) return;
   d.filled = true;
@@ -209,9 +224,34 @@ bool Location::HasAll() {
 
 void Location::StartWatch(bool again) {
   Details& d = *details_;
-  if (closed_ || !d.watchable || d.watcher.has_value() || (d.refused && !again)) return;
-  d.watcher = table_->Watch(*this, d.selector);
-  if (d.watcher.has_value()) d.watcher->Next(IfAlive(this, &Location::OnEvent, ++d.watch_number));
+  if (closed_ || !d.watchable || d.watcher.has_value() || d.fed()) return;
+  if (!JoinFeed(/*denied=*/d.refused)) {
+    if (d.refused && !again) return;
+    d.watcher = table_->Watch(*this, d.selector);
+    if (d.watcher.has_value())
+      return d.watcher->Next(IfAlive(this, &Location::OnEvent, ++d.watch_number));
+    if (!JoinFeed(/*denied=*/true)) return;
+  }
+  // Ask again, because no earlier lookup has had the feed's events.
+  d.ask_again = d.changed_before_gap = true;
+  if (!d.asking) Ask();
+}
+
+void Location::DropWatcher() {
+  Details& d = *details_;
+  if (d.watcher.has_value()) --table_->counters()[&ActorStats::watches];
+  d.watcher.reset();
+}
+
+void Location::FollowIfKept() {
+  std::lock_guard lock(mutex_);
+  if (closed_ || details_ == nullptr || details_->fed() || details_->watcher.has_value() ||
+      !ChangeFeeds::IsPlain(details_->selector))
+    return;
+  table_->alarms().After(std::chrono::milliseconds(100), [weak = weak_from_this()] {
+    // The table and `self` have two of the references.
+    if (const auto self = weak.lock(); self.use_count() > 2) self->Follow();
+  });
 }
 
 void Location::Follow() {
@@ -230,9 +270,9 @@ void Location::OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event) 
       Take(*event);
       d.watcher->Next(IfAlive(this, &Location::OnEvent, watch));
     } else {
-      d.watcher.reset();
+      DropWatcher();
       d.watched = false;
-      --table_->counters()[&ActorStats::watches];
+      StartWatch(/*again=*/false);  // a feed may take its place
     }
     changed = Update();
   }
@@ -276,11 +316,11 @@ void Location::StopWatch(bool close) {
   std::vector<Callback> asked, asked_next;
   std::lock_guard lock(mutex_);
   closed_ |= close;
-  current_ = false;
+  current_ = outdated_ = false;
   if (details_ == nullptr) return;
   Details& d = *details_;
-  if (d.watcher.has_value()) --table_->counters()[&ActorStats::watches];
-  d.watcher.reset();
+  DropWatcher();
+  d.feed = Details::Feed::kNone;
   d.watched = false;
   d.uses = 0;
   d.learned.clear();
@@ -297,7 +337,7 @@ void Location::Learn(const Entry& entry) {
     if (closed_) return;
     Details& d = details();
     // Without a watch, each use of a selector asks the directory anyway.
-    if (!d.selector.Matches(entry) || (d.watchable && !d.watcher.has_value())) return;
+    if (!d.selector.Matches(entry) || (d.watchable && !d.watcher.has_value() && !d.fed())) return;
     if (d.targets.Find(entry.name, entry.epoch) == nullptr) {
       Put(entry, /*news=*/true);
       if (d.watcher.has_value()) d.learned.emplace(entry.name, entry.epoch);
@@ -311,6 +351,67 @@ void Location::Learn(const Entry& entry) {
 void Location::Forget(const Entry& entry) {
   std::lock_guard lock(mutex_);
   if (details_ != nullptr) details_->learned.erase({entry.name, entry.epoch});
+}
+
+// --- The feed ---
+
+bool Location::JoinFeed(bool denied) {
+  Details& d = *details_;
+  if (!d.fed() && table_->feeds().Serve(d.selector, denied)) d.feed = Details::Feed::kAfterGap;
+  return d.fed();
+}
+
+bool Location::CanRefresh() const { return !table_->feeds().unavailable(); }
+
+void Location::OnFeedEvent(const WatchEvent& event) {
+  {
+    std::lock_guard lock(mutex_);
+    if (details_ == nullptr || !details_->fed()) return;
+    Take(event);
+    if (!Update()) return;
+  }
+  OnChanged();
+}
+
+void Location::OnFeedGap(size_t& refreshes) {
+  std::lock_guard lock(mutex_);
+  Details& d = *details_;
+  if (closed_ || !ChangeFeeds::IsPlain(d.selector)) return;
+  // One that joins the feed now is always refreshed. There are only as many as could have watches.
+  const bool joins = !d.fed();
+  DropWatcher();
+  d.learned.clear();
+  d.replaced.clear();
+  d.feed = Details::Feed::kAfterGap;
+  d.changed_before_gap = joins || !d.changed.empty();
+  if ((d.filled || d.asking) && (joins || refreshes > 0)) {
+    refreshes -= !joins;
+    d.ask_again = true;
+    if (!d.asking) Ask();
+  } else {
+    d.watched = false;
+  }
+  Update();
+}
+
+void Location::OnFeedEnd() {
+  std::lock_guard lock(mutex_);
+  Details& d = *details_;
+  if (!d.fed()) return;
+  d.feed = Details::Feed::kNone;
+  d.watched = false;
+  StartWatch(/*again=*/false);
+  Update();
+}
+
+void Location::RemoveReplaced(const Entry& entry) {
+  for (const CandidatePtr& older : details_->targets.Holders(entry.name)) {
+    const bool shared = !older->exclusive && entry.holding == Holding::kShared;
+    const bool restarted =
+        older->target.member == entry.member && older->incarnation != entry.incarnation;
+    if (older->target.epoch < entry.epoch && (!shared || restarted))
+      details_->targets.Remove(entry.name, older->target.epoch);
+  }
 }
 
 // --- The targets ---

@@ -6,8 +6,8 @@
 //
 // The exclusive holder of a name is looked up once. It needs no watch: its member checks the epoch
 // of each message, and a refusal evicts the holder here. A selector or a shared name is looked up
-// for its first use and watched from its second use on. Beyond ActorLimits::max_handles, or if the
-// directory refuses the watch, each use asks the directory.
+// for its first use and watched from its second use on. Many plain Under selectors share a feed instead
+// (change_feeds.h). Without a watch or a feed, each use asks the directory.
 //
 // Any thread. Callbacks run on the control thread or the directory's, under no lock, and never
 // inside the function that they are given to.
@@ -55,7 +55,9 @@ class Location : public std::enable_shared_from_this<Location> {
   // Whether the targets can be used without a lookup. Must be called once for each use.
   bool Current() { return IsCurrent() || CountUse(); }
   // The same, but not counted as a use.
-  bool IsCurrent() const { return current_.load(std::memory_order_acquire); }
+  bool IsCurrent() const {
+    return current_.load(std::memory_order_acquire) || (outdated_ && !CanRefresh());
+  }
   // Asks the directory, with a lookup that begins after this call. Calls that come meanwhile share
   // the next one. `asked` may be null. It gets the directory's error, or OK, also for an answer
   // that is stale or incomplete. It is dropped once the table is closed.
@@ -65,6 +67,9 @@ class Location : public std::enable_shared_from_this<Location> {
   TargetFacts facts();
   // Starts the watch, unless there is one, or the directory has refused it.
   void Follow();
+  // The same in a moment, if it is a plain Under selector and still has a handle. A kept handle then
+  // does not wait for a dead directory at its second use, and a temporary one costs no watch.
+  void FollowIfKept();
   // Changes whenever Select may give other targets.
   uint64_t version() const { return version_.load(std::memory_order_acquire); }
 
@@ -99,22 +104,34 @@ class Location : public std::enable_shared_from_this<Location> {
   // There is a new target or a reachable one, the last one has gone, or the list has become complete.
   virtual void OnChanged() = 0;
   LocationTable& table() const { return *table_; }
+  // `entry` exists, although the directory has not reported it yet.
+  void Learn(const Entry& entry);
 
  private:
+  friend class ChangeFeeds;
   friend class LocationTable;
   struct Details;
 
-  // For the table.
-  void OnResolved(const absl::StatusOr<Resolution>& resolution);
-  // This process holds `entry`, which the watch may report only later; and that has ended.
-  void Learn(const Entry& entry);
+  // For the table. `covered`: the answer is complete, and a feed reports all later changes.
+  void OnResolved(const absl::StatusOr<Resolution>& resolution, bool covered = false);
+  // An entry of Learn has ended.
   void Forget(const Entry& entry);
   // There is a connection to `member`.
   void Reached(const std::string& member);
   // Ends the watch. With `close`, it also drops all callbacks for good.
   void StopWatch(bool close);
 
+  void OnFeedEvent(const WatchEvent& event);
+  // The feed has begun, or begun again. A refresh in the background takes one of `refreshes`.
+  void OnFeedGap(size_t& refreshes);
+  void OnFeedEnd();
+  bool JoinFeed(bool denied) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool CanRefresh() const;
+  // Removes the older registrations of a name whose removal has fallen into a gap of the feed.
+  void RemoveReplaced(const Entry& entry) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
   bool CountUse();
+  void DropWatcher() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Rejoin(Candidate& candidate);
   void StartWatch(bool again) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event);
@@ -131,7 +148,8 @@ class Location : public std::enable_shared_from_this<Location> {
   // A call by name reads only these, so they are small and close together.
   LightMutex mutex_;
   std::atomic<bool> current_{false};
-  std::atomic<bool> used_{true};  // since the table last looked
+  std::atomic<bool> outdated_{false};  // it has known all targets, but its feed has had a gap since
+  std::atomic<bool> used_{true};       // since the table last looked
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   // The exclusive holder, while nothing is wrong with it; and its address, for prefetching.
   CandidatePtr holder_ ABSL_GUARDED_BY(mutex_);

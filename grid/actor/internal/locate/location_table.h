@@ -29,6 +29,7 @@
 #include "absl/status/statusor.h"
 #include "grid/actor/actor_limits.h"
 #include "grid/actor/actor_stats.h"
+#include "grid/actor/internal/locate/change_feeds.h"
 #include "grid/actor/internal/locate/location.h"
 #include "grid/base/light_mutex.h"
 #include "grid/base/totals.h"
@@ -85,6 +86,7 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
 
   // Asks the directory, and passes the answer to Location::OnResolved.
   void LookUp(std::shared_ptr<Location> location, const Selector& selector);
+  ChangeFeeds& feeds() { return feeds_; }
   // Nothing: there are too many watches. A watch counts in ActorStats::watches.
   std::optional<Watcher> Watch(Location& location, const Selector& selector);
   std::shared_ptr<const std::atomic<MemberHealth>> HealthOf(const std::string& member);
@@ -95,6 +97,7 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   void WhenConnected(const std::string& member);
 
  private:
+  friend class ChangeFeeds;
   using LocationPtr = std::shared_ptr<Location>;
   static constexpr size_t kShards = 16;
 
@@ -125,6 +128,10 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   void AddWatchable(std::string key, LocationPtr location) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // The Location of `name`, and those of the selectors that may match it.
   std::vector<LocationPtr> MayMatch(const Name& name);
+  // The selectors with a path or name at or below `path`.
+  std::vector<LocationPtr> SelectorsUnder(const Path& path);
+  bool HasSelectorsUnder(const Path& path);
+  size_t CountWatchable();
   // Evicts the selectors without a handle, all but `keep` of them, and those not recently used.
   void EvictSelectors(size_t keep, bool unused);
   void OnSweep();
@@ -137,6 +144,7 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   std::atomic<uint64_t> seed_;
   Totals<ActorStats> counters_;
   std::array<Shard, kShards> shards_;
+  ChangeFeeds feeds_{*this, options_.directory};
 
   // Taken after the lock of a Location.
   std::mutex mutex_;

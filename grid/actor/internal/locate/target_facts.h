@@ -18,6 +18,8 @@ struct TargetFacts {
   // holds its name.
   bool expected = false;
   std::optional<TimePoint> gone_since = {};  // when the last target disappeared
+  // `has_all` dates from before a gap of the feed, and the directory can't confirm it at the moment.
+  bool unconfirmed = false;
 };
 
 }  // namespace grid::internal

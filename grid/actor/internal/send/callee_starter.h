@@ -12,6 +12,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
+#include "grid/directory/entry.h"
 #include "grid/directory/name.h"
 
 namespace grid::internal {
@@ -33,6 +34,8 @@ struct CalleeStart {
   std::optional<TimePoint> expected_from = {};
   // The node can't tell yet which kinds the members host. The message waits, and asks again.
   bool members_unknown = false;
+  // The exclusive registration that this start has made, which spares the message a second lookup.
+  std::optional<Entry> holder = {};
 };
 using CalleeStarted = absl::AnyInvocable<void(const CalleeStart&)>;
 

@@ -11,7 +11,7 @@
 namespace grid::internal {
 namespace {
 
-constexpr unsigned kHeaderFields = 8;  // without order and follows_actors, which are optional
+constexpr unsigned kHeaderFields = 8;  // without the optional ones, from order on
 constexpr unsigned kOrderFields = 4;
 constexpr size_t kMostNumberBytes = 9;  // at the most
 constexpr size_t kMostArrayBytes = 5;
@@ -158,6 +158,7 @@ bool ReadPlainCall(BytesView bytes, DeliverHeader& header) {
   if (next("published")) error = ReadPublished(in, header.published);
   if (next("order")) error = ReadOrder(in, header.order);
   if (next("follows_actors")) error = in.ReadBool(&header.follows_actors);
+  if (next("for_all")) error = in.ReadBool(&header.for_all);
   while (next("what follows")) error = in.Skip();
   return error == MsgpackError::kOk ? absl::OkStatus() : FieldError(field, error);
 }
@@ -193,7 +194,10 @@ size_t MostHeaderBytes(std::span<const Target> targets, const EncodedMessage& me
 
 uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& message, uint8_t* out) {
   const DeliveryOrder& order = message.order;
-  const unsigned optional_fields = message.follows_actors ? 2 : order.number != 0 ? 1 : 0;
+  const unsigned optional_fields = message.for_all          ? 3
+                                   : message.follows_actors ? 2
+                                   : order.number != 0      ? 1
+                                                            : 0;
   out = WriteFixArray(kHeaderFields + optional_fields, out);
   out = WriteArrayHeader(targets.size(), out);
   for (const Target& target : targets) {
@@ -210,7 +214,8 @@ uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& mess
   out = WriteUint(order.behind, out);
   out = WriteUint(order.lane, out);
   out = WriteBool(order.behind_large, out);
-  return message.follows_actors ? WriteBool(true, out) : out;
+  if (optional_fields > 1) out = WriteBool(message.follows_actors, out);
+  return message.for_all ? WriteBool(true, out) : out;
 }
 
 absl::Status ReadHeader(BytesView bytes, size_t max_targets, DeliverHeader& header) {

@@ -2,7 +2,7 @@
 // array. Every call has one, so it is written and read without intermediate values.
 //
 //   | targets [[name, epoch], ...] | type_bytes | nil_body | acknowledge | call | deduplicate_ms |
-//   | from | published | order [number, behind, lane, behind_large] | follows_actors |
+//   | from | published | order [number, behind, lane, behind_large] | follows_actors | for_all |
 //
 // Fields that a sender leaves out have their defaults; those that it adds are passed over. Pure
 // functions.
@@ -42,6 +42,7 @@ struct DeliverHeader {
   std::vector<uint64_t> published = {};  // WirePublication
   DeliveryOrder order = {};
   bool follows_actors = false;  // the sender skips the kept subscription of an actor that moves
+  bool for_all = false;         // as in Sender
 };
 
 // A publication as it travels: publisher, incarnation, sequence; none: empty.

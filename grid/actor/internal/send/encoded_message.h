@@ -62,6 +62,7 @@ struct EncodedMessage {
   bool answered = false;                            // the sender needs the answer's bytes
   std::shared_ptr<const MessageContext> meta = {};  // null: none
   std::optional<Publication> publication = {};      // if it is published
+  bool for_all = false;                             // as in Sender
 
   // The rest is set by the RecipientsCore, when the operation begins.
 

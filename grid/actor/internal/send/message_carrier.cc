@@ -31,7 +31,8 @@ Letter LocalLetters::Make(const EncodedMessage& message) const {
     Sender sender{.process = sender_->process,
                   .publication = message.publication,
                   .meta = message.meta,
-                  .priority = message.priority()};
+                  .priority = message.priority(),
+                  .for_all = message.for_all};
     if (message.from != nullptr) sender.actor = *message.from;
     letter.sender = std::make_shared<const Sender>(std::move(sender));
   }

@@ -168,6 +168,8 @@ void Outbox::OnLookedUp(const absl::Status& status) {
 }
 
 void Outbox::OnStarted(const CalleeStart& start) {
+  // A holder that is known by now may be a later one.
+  if (start.holder.has_value() && name().has_value() && !facts().known) Learn(*start.holder);
   std::unique_lock lock(mutex_);
   queue_.OnStarted(start, table().clock().Now());
   Drain(lock);

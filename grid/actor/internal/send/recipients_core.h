@@ -66,7 +66,9 @@ class RecipientsCore final {
   Outbox::Ticket WhenListed(Outbox::Resume resume) {
     return outbox().WhenListed(policy_, !listed_, selector().ToString(), std::move(resume));
   }
-  void SetListed() { listed_ = true; }
+  void SetListed() {
+    if (!listed_.exchange(true)) location_->FollowIfKept();
+  }
 
   // OK, or why no operation can send `message`: not sent. `one`: to one target, otherwise to several.
   absl::Status Check(const EncodedMessage& message, bool one) const;

@@ -34,6 +34,7 @@
 #include "grid/actor/internal/system/router.h"
 #include "grid/actor/internal/system/subscription_ends.h"
 #include "grid/actor/internal/topics/topic_server.h"
+#include "grid/actor/internal/topics/topic_table.h"
 #include "grid/base/log_limit.h"
 #include "grid/loop/waiting_list.h"
 
@@ -61,6 +62,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
     return Recipients(RecipientsCore::Make(env_, name, policy, options_.from));
   }
   const std::shared_ptr<RecipientsContext>& env() const { return env_; }
+  TopicTable& publishers() { return publishers_; }
   void SetCalleeStarter(CalleeStarter starter) { env_->SetCalleeStarter(std::move(starter)); }
   std::vector<Entry> List() const;
   size_t MarkAllDraining();
@@ -177,6 +179,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   const std::shared_ptr<DeliveryServer> server_;
   const std::shared_ptr<RecipientsContext> env_;
   const std::shared_ptr<SubscriptionEnds> subscription_ends_;
+  TopicTable publishers_{options_.limits.max_locations / 2};
 
   LogLimit starved_told_{std::chrono::minutes(1), 1};  // the control thread
   std::atomic<uint64_t> changes_{0};

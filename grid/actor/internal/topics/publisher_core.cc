@@ -255,6 +255,7 @@ void PublisherCore::Admit() {
     ++env().counters()[&ActorStats::gathers];
     item.message.publication = {
         .publisher = id_, .incarnation = incarnation_, .sequence = ++sequence_};
+    item.message.for_all = !grouped();
     item.message.deadline = Now() + to_->policy().deadline;
     unaddressed_.push_back(std::move(waiting_.front()));
   }
@@ -738,6 +739,7 @@ void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
                                     to_->policy(), to_->from());
   if (!those->check().ok()) those = to_;  // too many names for a selector
   message.publication = report.publication;
+  message.for_all = !grouped();
   report.failed.clear();
   // Subscribers that were reached stay in the report, and those that have gone are left out.
   auto update = [self = shared_from_this(), report = std::move(report)](

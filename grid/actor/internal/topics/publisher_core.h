@@ -21,7 +21,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
+#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -40,6 +40,7 @@
 #include "grid/actor/publisher.h"
 #include "grid/base/light_mutex.h"
 #include "grid/base/ring.h"
+#include "handlers/recycling_allocator.h"
 #include "handlers/stream.h"
 
 namespace grid::internal {
@@ -57,9 +58,13 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
                std::unique_ptr<AbsenceHandler> on_absent = nullptr);
   void Republish(EncodedMessage&& message, PublishReport report, PublishCompletion completion);
   PublisherStats Stats() const;
+  const std::shared_ptr<RecipientsCore>& to() const { return to_; }
 
  private:
   using Lock = std::unique_lock<LightMutex>;
+  // Not std::deque, which takes 600 bytes even while it is empty.
+  template <typename T>
+  using Fifo = std::list<T, RecyclingAllocator<T>>;
   struct Member;
   class SingleSink;
 
@@ -156,14 +161,16 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     size_t subscribers = 0;
     std::vector<SubscriberPtr> ready = {};  // may have something to send
     TimePoint used = {};
-    uint64_t singles = 0;  // sent since the last stream
+    // Publications and deliveries that were sent without a stream, from `counted_from` on.
+    size_t singles = 0, deliveries = 0;
+    TimePoint counted_from = {};
 
     std::shared_ptr<Stream> stream = {};                 // null: none
     std::shared_ptr<FrameInterceptor> interceptor = {};  // of the stream; null: none
     bool opening = false, open = false, writing = false;
     TimePoint next_open = TimePoint::min();
-    std::deque<Buffer> frames = {};  // not yet written
-    TopicHeader changes = {};        // for the next frame
+    Fifo<Buffer> frames = {};  // not yet written
+    TopicHeader changes = {};  // for the next frame
     absl::flat_hash_map<uint64_t, SubscriberPtr> slots = {};
   };
   using MemberPtr = std::shared_ptr<Member>;
@@ -190,7 +197,10 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   }
   // The same publication, without a copy of its body.
   static EncodedMessage SameAs(const std::shared_ptr<const EncodedMessage>& message) {
-    return {.type = message->type, .same = message, .publication = message->publication};
+    return {.type = message->type,
+            .same = message,
+            .publication = message->publication,
+            .for_all = message->for_all};
   }
 
   // --- Publications (publisher_core.cc). Functions that take no Lock need it held. ---
@@ -284,6 +294,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void CheckIdle(Member& member);
 
   void Send(const MemberPtr& member);
+  // Whether the recent and the queued messages to `ready` are enough to pay for a stream.
+  static bool IsBusy(Member& member, const std::vector<SubscriberPtr>& ready);
   void SendSingly(Member& member, const std::vector<SubscriberPtr>& ready);
   void SendByName(const SubscriberPtr& subscriber);
   void SendFrames(Member& member, const std::vector<SubscriberPtr>& ready);
@@ -324,11 +336,11 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   PublisherStats stats_;
   TimePoint abandon_at_ = TimePoint::max();  // see IsAbandonedByStop
 
-  std::deque<ItemPtr> waiting_;
+  Fifo<ItemPtr> waiting_;
   size_t waiting_bytes_ = 0;
   uint64_t sequence_ = 0;  // the last one that was given
   size_t under_way_ = 0, under_way_bytes_ = 0;
-  std::deque<ItemPtr> unaddressed_;
+  Fifo<ItemPtr> unaddressed_;
   Outbox::Ticket listing_;       // null: no publication waits for the list of subscribers
   uint64_t listed_through_ = 0;  // a sequence number
 

@@ -21,6 +21,9 @@ constexpr size_t kMaxTopicFrameBytes = size_t{64} << 10;
 // stream runs an older release, or has too many.
 constexpr std::chrono::seconds kReopenAfterLoss{1}, kReopenAfterRefusal{60};
 constexpr std::chrono::seconds kIdleStream{60};
+// A topic is busy at a member with so many publications or deliveries within this time.
+constexpr size_t kBusyPublications = 16, kBusyDeliveries = 64;
+constexpr std::chrono::seconds kBusyWithin{1};
 // How often a publisher that waits looks whether a member has become suspect.
 constexpr std::chrono::milliseconds kHealthCheck{250};
 // A subscriber whose next message takes so long is stalled.
@@ -487,6 +490,7 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
 
 void PublisherCore::Send(const MemberPtr& member) {
   if (carrier_ == nullptr || member->writing) return;
+  bool busy = false;
   if (!member->ready.empty() || !member->changes.empty()) {
     std::vector<SubscriberPtr> ready = std::exchange(member->ready, {});
     for (const SubscriberPtr& subscriber : ready) subscriber->ready = false;
@@ -495,14 +499,31 @@ void PublisherCore::Send(const MemberPtr& member) {
              one->held_until.has_value();
     });
     member->used = Now();
+    busy = !member->open && IsBusy(*member, ready);
     member->open ? SendFrames(*member, ready) : SendSingly(*member, ready);
   }
   if (!member->frames.empty()) Write(member);
-  // A stream pays only for a publisher that has more than one message.
-  if (member->singles > 1 && member->stream == nullptr && !member->opening &&
+  if (busy && member->stream == nullptr && !member->opening &&
       to_->policy().deduplicate.count() == 0 && member->used >= member->next_open) {
     Open(member);
   }
+}
+
+bool PublisherCore::IsBusy(Member& member, const std::vector<SubscriberPtr>& ready) {
+  size_t publications = 0, deliveries = 0;
+  for (const SubscriberPtr& subscriber : ready) {
+    if (subscriber->by_name != nullptr) continue;
+    publications = std::max(publications, subscriber->queue.size());
+    deliveries += subscriber->queue.size();
+  }
+  // Keep counting through a backlog, because a long round trip alone may keep the rate low.
+  if (publications == 1 && member.counted_from + kBusyWithin <= member.used) {
+    member.counted_from = member.used;
+    member.singles = member.deliveries = 0;
+  }
+  publications += member.singles;
+  return publications >= kBusyPublications ||
+         (publications > 1 && deliveries + member.deliveries >= kBusyDeliveries);
 }
 
 void PublisherCore::SendSingly(Member& member, const std::vector<SubscriberPtr>& ready) {
@@ -528,6 +549,7 @@ void PublisherCore::SendSingly(Member& member, const std::vector<SubscriberPtr>&
       group.message.type = message.type;
       group.message.same = {first.item->self, &message};
       group.message.publication = message.publication;
+      group.message.for_all = message.for_all;
       group.message.call = first.call;
       group.message.deadline = subscriber->deadline;
     }
@@ -540,6 +562,7 @@ void PublisherCore::SendSingly(Member& member, const std::vector<SubscriberPtr>&
   }
   for (auto& [key, group] : groups) {
     ++member.singles;
+    member.deliveries += group.targets.size();
     unlocked_.push_back(
         [carrier = carrier_, name = member.name, sent = std::move(group)]() mutable {
           carrier->DeliverMany(name, sent.targets, sent.message, std::move(sent.sinks));
@@ -647,7 +670,7 @@ void PublisherCore::SendFrames(Member& member, const std::vector<SubscriberPtr>&
 
 void PublisherCore::Open(const MemberPtr& member) {
   member->opening = true;
-  member->singles = 0;
+  member->singles = member->deliveries = 0;
   const CallPolicy& policy = to_->policy();
   Buffer open;
   Encode(TopicOpen{.publisher = id_,
@@ -655,7 +678,8 @@ void PublisherCore::Open(const MemberPtr& member) {
                    .acknowledge = static_cast<uint8_t>(policy.acknowledge),
                    .timeout_ms = static_cast<uint32_t>(policy.deadline.count()),
                    .from = to_->from().has_value() ? to_->from()->text() : "",
-                   .follows_actors = true},
+                   .follows_actors = true,
+                   .for_all = !grouped()},
          open)
       .IgnoreError();
   // Pump keeps this object.

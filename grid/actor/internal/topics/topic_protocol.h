@@ -42,7 +42,9 @@ struct TopicOpen {
   uint32_t timeout_ms = 0;                  // for each message, once it is a subscriber's next one
   std::string from = {};                    // the actor that publishes; empty: none
   bool follows_actors = false;              // the publisher knows kFollowsActor
-  MSGPACK_DEFINE_ARRAY(publisher, incarnation, acknowledge, timeout_ms, from, follows_actors);
+  bool for_all = false;                     // as in Sender
+  MSGPACK_DEFINE_ARRAY(publisher, incarnation, acknowledge, timeout_ms, from, follows_actors,
+                       for_all);
 };
 
 struct SlotTarget {

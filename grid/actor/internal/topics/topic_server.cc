@@ -272,7 +272,8 @@ void TopicServer::Serve(Stream stream, const Caller& caller, RequestContext* con
   absl::Status valid = Decode(stream.initial(), open);
   Sender sender{
       .process = caller,
-      .publication = Publication{.publisher = open.publisher, .incarnation = open.incarnation}};
+      .publication = Publication{.publisher = open.publisher, .incarnation = open.incarnation},
+      .for_all = open.for_all};
   if (!open.from.empty()) {
     absl::StatusOr<Name> from = Name::Parse(open.from);
     valid.Update(from.status());
