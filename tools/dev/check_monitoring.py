@@ -21,6 +21,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 MONITORING = pathlib.Path(__file__).resolve().parents[1] / "examples" / "kubernetes" / "monitoring"
+RULE_TESTS = pathlib.Path(__file__).resolve().with_name("alerts_test.yaml")
 WAIT_SECONDS = 60
 # Each member has its own address, so that it has its own certificate.
 HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
@@ -192,6 +193,7 @@ def main(programs: str, work: str) -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         subprocess.run(["promtool", "check", "config", str(MONITORING / "prometheus.yaml")], check=True)
+        subprocess.run(["promtool", "test", "rules", str(RULE_TESTS)], check=True)
         with contextlib.ExitStack() as stack:
             cluster = MonitoredCluster(pathlib.Path(programs), stack)
             check_dashboard(cluster)

@@ -112,3 +112,12 @@ groups:
         annotations:
           summary: "An actor on {{ $labels.instance }} may have lost its state."
           description: Look for failed stop hooks in the node's log.
+      # The gauge drops during each attempt. With the maximum, that does not restart the wait.
+      - alert: GridRevivalsFailing
+        expr: 'max_over_time(grid_actor_revivals_waiting{job="grid"}[2m]) > 0'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} knows of lost actors that do not start again."
+          description: Look for failed starts in the logs of the kind's hosts.
