@@ -8,6 +8,8 @@
 - No line has more than 110 characters, except in a table.
 - A block fenced as "cpp NAME" equals the lines between two "// [NAME]" lines of a source under tools/examples
   or tests/live, apart from common indentation. A block fenced as "proto" equals a .proto file there.
+- An example in the comments of a header of the test kit equals such lines too: those of "kit-tcp-proxy"
+  for tcp_proxy.h. An example is a run of indented comment lines with a semicolon.
 - A Markdown file that a source names exists.
 - A text in double quotes in the troubleshooting page is part of a string literal of the library or its programs.
   " ... " stands for a variable part; the texts around it must be in one source.
@@ -39,12 +41,14 @@ FOREIGN_FOLDERS = {"absl", "boost", "google", "gtest", "gmock", "openssl", "spdl
 CPP_SUFFIXES = (".h", ".cc", ".proto")
 PRODUCT_FOLDERS = ("grid/", "handlers/", "serialization/", "tools/gridctl/", "tools/gridnode/")
 TROUBLESHOOTING_PAGE = "grid/docs/troubleshooting.md"
+KIT_HEADER = re.compile(r"grid/testing/(\w+)\.h")
 
 FENCE = re.compile(r"\s*(`{3,})([^`]*)")
 CODE_SPAN = re.compile(r"(`+)((?:(?!\n\n).)+?)\1", re.DOTALL)
 LINK = re.compile(r"\]\(([^\s)]+)(?:\s+\"[^\"]*\")?\)|^\[[^\]]+\]:[ \t]+(\S+)", re.MULTILINE)
 HEADING = re.compile(r"#{1,6} +(.*)")
 MARKER = re.compile(r"\s*// \[([a-z0-9-]+)\]")
+INDENTED_COMMENT = re.compile(r"(?:^ *//   .*\n)+", re.MULTILINE)
 PLAIN_PATH = re.compile(r"[\w.][\w./-]*")
 # With one dot only, since names such as shop.pb.h are generated.
 SOURCE_NAME = re.compile(r"[\w-]+\.(h|cc|md|py|sh|txt|cmake)")
@@ -224,6 +228,17 @@ def check_blocks(tree: Tree, page: Page) -> Iterator[Finding]:
                 yield block.line, f"the block equals no .proto file under {' or '.join(EXAMPLE_FOLDERS)}"
 
 
+def check_kit_header(tree: Tree, path: str, stem: str) -> Iterator[Finding]:
+    name = "kit-" + stem.replace("_", "-")
+    # Diagrams and shell commands are indented too, but have no semicolon.
+    examples = [comment for comment in INDENTED_COMMENT.finditer(tree.read(path)) if ";" in comment[0]]
+    if not examples and name in tree.snippets:
+        yield 1, f"the header lacks the example {name}"
+    for example in examples:
+        lines = [line.partition("//")[2] for line in example[0].splitlines()]
+        yield from check_cpp(tree, Block(line_of(example), ["cpp", name], lines))
+
+
 def string_literals(source: str) -> str:
     """The string literals of C++ code, one on each line. Adjacent ones are joined, as by the compiler."""
     return "\n".join("".join(STRING_LITERAL.findall(token[1])) for token in CPP_TOKEN.finditer(source) if token[1])
@@ -289,6 +304,8 @@ def check_file(tree: Tree, path: str, links_only: bool) -> Iterator[Finding]:
                 yield from check_quotations(tree, page)
     elif not links_only and is_source(tree, path):
         yield from check_source(tree, path)
+        if header := KIT_HEADER.fullmatch(path):
+            yield from check_kit_header(tree, path, header[1])
 
 
 def main() -> int:

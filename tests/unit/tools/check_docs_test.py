@@ -134,6 +134,33 @@ class Blocks(TreeTest):
         self.assert_fails("not closed")
 
 
+class KitHeaders(TreeTest):
+    HEADER = "grid/testing/tcp_proxy.h"
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.write("tests/live/a_test.cc", "// [kit-tcp-proxy]", "if (a)", "  b();  // c", "// [kit-tcp-proxy]")
+
+    def test_equal_example_beside_a_diagram_passes(self) -> None:
+        self.write(self.HEADER, "// Text; more.", "//   if (a)", "//     b();  // c", "//", "//   a --> b")
+        self.assert_passes()
+
+    def test_difference_is_shown(self) -> None:
+        self.write(self.HEADER, "// Text.", "//   if (a)", "//     d();")
+        self.assert_fails("tcp_proxy.h:2: the block kit-tcp-proxy differs", "\n+  d();")
+        self.assert_passes("--links-only")
+
+    def test_missing_example(self) -> None:
+        self.write(self.HEADER, "// Text.")
+        self.assert_fails("lacks the example kit-tcp-proxy")
+
+    def test_untested_example_fails_only_in_the_kit(self) -> None:
+        self.write("grid/probe.h", "//   a();")
+        self.assert_passes()
+        self.write("grid/testing/probe.h", "//   a();")
+        self.assert_fails("has two lines // [kit-probe]")
+
+
 class Quotations(TreeTest):
     PAGE = "grid/docs/troubleshooting.md"
 
