@@ -177,6 +177,11 @@ struct Node::Inside : internal::NodeAdditions {
     return absl::FailedPreconditionError(
         absl::StrCat(operation, " needs a node that runs, with a directory, but ", why));
   }
+  void SetMembers(const NodeOptions& tidied) {
+    members = tidied.members;
+    const auto sources = std::count_if(members.begin(), members.end(), internal::IsDiscoverySeed);
+    *configured = members.size() - static_cast<size_t>(sources) + (tidied.client ? 0 : 1);
+  }
   // For the accessors, which return a reference and so can't return an error.
   internal::NodeParts& Parts(const char* accessor) {
     if (parts == nullptr || (failed && !warned.exchange(true))) {
@@ -205,6 +210,8 @@ struct Node::Inside : internal::NodeAdditions {
   std::vector<std::string> members = {};            // of the last SetMembers, or of the options
   std::vector<ConfiguredGroup> groups = {};         // they follow `members`
   std::unique_ptr<internal::NodeParts> parts = {};  // null before Start, and without names
+  // The number of named members, including this one.
+  std::shared_ptr<std::atomic<size_t>> configured = std::make_shared<std::atomic<size_t>>();
   std::shared_ptr<internal::ProgramReporter> program =
       std::make_shared<internal::ProgramReporter>();
 };
@@ -216,7 +223,7 @@ Node::Node(NodeOptions options) : inside_(std::make_unique<Inside>()) {
     inside_->wrong = ReserveOwnPort(inside_->port.emplace(inside_->thread.io()), &options);
   }
   manager_ = MakeManager(options, &inside_->wrong);
-  inside_->members = options.members;
+  inside_->SetMembers(options);
   inside_->options = std::move(options);
 }
 
@@ -480,7 +487,7 @@ absl::Status Node::SetMembers(std::vector<std::string> members, std::vector<std:
   for (const std::string& member : removed) {
     if (inside_->parts == nullptr) manager_->RemovePeer(member).IgnoreError();
   }
-  inside_->members = std::move(options.members);
+  inside_->SetMembers(options);
   return absl::OkStatus();
 }
 
@@ -545,7 +552,8 @@ internal::NodeAdditions& internal::AdditionsOf(Node& node) { return *node.inside
 Directory& Node::directory() const { return inside_->Parts("directory()").directory(); }
 absl::StatusOr<PeerGroup> Node::Group(MemberFilter filter) const {
   if (inside_->process.Inherited()) return InheritedError();
-  if (HasDirectory()) return MemberGroup(*manager_, members(), std::move(filter));
+  if (HasDirectory())
+    return internal::MemberGroupOf(*manager_, members(), std::move(filter), inside_->configured);
   const NodeOptions& options = inside_->options;
   if (!options.directory.empty() && options.directory != "none") {
     return absl::FailedPreconditionError("with a directory, Group needs a node that has started");

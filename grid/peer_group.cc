@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
+#include "grid/routing/rendezvous.h"
 #include "grid/runtime/group/any_peer_route.h"
 #include "grid/runtime/group/fan_out.h"
 #include "grid/runtime/group/group_call.h"
@@ -275,6 +276,14 @@ absl::StatusOr<PeerGroup> PeerGroup::View(const std::vector<std::string>& hosts)
                     .view = std::make_shared<const internal::GroupView>(*std::move(names))});
 }
 
+std::vector<std::string> PeerGroup::Owners(std::string_view key, size_t n) const {
+  std::vector<std::string> hosts = Peers(), owners;
+  for (const size_t index : RendezvousOrder(hosts, key)) {
+    if (owners.size() < n) owners.push_back(std::move(hosts[index]));
+  }
+  return owners;
+}
+
 AnyPeer PeerGroup::Any(Routing routing) const { return {to_, std::move(routing), std::nullopt}; }
 AnyPeer PeerGroup::Hedged(Hedge hedge, Routing routing) const {
   return {to_, std::move(routing), hedge};
@@ -300,6 +309,7 @@ void PeerGroup::StartQuorum(HandlerId handler, internal::QuorumRequests& request
       requests.has_targets
           ? std::make_shared<internal::FanOut>(to_.set, requests.targets)
           : std::make_shared<internal::FanOut>(to_.set, to_.subroute.get(), to_.view.get());
+  if (quorum.count == 0 && !requests.has_targets && to_.view == nullptr) calls->WarnIfMinority();
   const bool cancel_rest = quorum.rest == QuorumOptions::Rest::kCancel;
   if (!calls->AwaitQuorum(quorum.count, cancel_rest, std::move(refusal), std::move(on_result),
                           std::move(completion))) {

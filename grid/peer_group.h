@@ -227,6 +227,10 @@ class PeerGroup {
   // is cheap enough to make for each call. A host counts as unavailable while it is not in the group.
   // kInvalidArgument: as for Of, or this is a view that lacks one of the hosts.
   absl::StatusOr<PeerGroup> View(const std::vector<std::string>& hosts) const;
+  // The first `n` of Peers() for `key`, or all if there are fewer, in the order that Routing::Hash
+  // prefers. Load and health play no part. All nodes and releases agree on the result if they have the
+  // same canonical names, in any order. It can be passed to View.
+  std::vector<std::string> Owners(std::string_view key, size_t n) const;
 
   // `routing` must choose one target: RoundRobin, LeastOutstanding, Hash, Random or LocalFirst.
   // Otherwise calls fail with kInvalidArgument. Without a peer they fail with kUnavailable, not

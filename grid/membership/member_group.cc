@@ -43,9 +43,16 @@ class MemberFollower final : public std::enable_shared_from_this<MemberFollower>
 }  // namespace
 
 absl::StatusOr<PeerGroup> MemberGroup(Manager& manager, Membership& members, MemberFilter filter) {
+  return internal::MemberGroupOf(manager, members, std::move(filter), /*configured=*/nullptr);
+}
+
+absl::StatusOr<PeerGroup> internal::MemberGroupOf(
+    Manager& manager, Membership& members, MemberFilter filter,
+    std::shared_ptr<const std::atomic<size_t>> configured) {
   absl::StatusOr<MembershipWatcher> watcher = members.Watch();
   if (!watcher.ok()) return watcher.status();
   auto set = std::make_shared<internal::PeerSet>(internal::CoreAccess::Of(manager));
+  if (filter == nullptr) set->SetConfigured(std::move(configured));
   const auto follower =
       std::make_shared<MemberFollower>(set, *std::move(watcher), std::move(filter));
   set->KeepSource(follower);

@@ -10,7 +10,9 @@
 #ifndef GRID_GRID_MEMBERSHIP_MEMBER_GROUP_H_
 #define GRID_GRID_MEMBERSHIP_MEMBER_GROUP_H_
 
+#include <atomic>
 #include <functional>
+#include <memory>
 
 #include "absl/status/statusor.h"
 #include "grid/manager.h"
@@ -27,6 +29,12 @@ using MemberFilter = std::function<bool(const Member&)>;
 // keep it. Errors: those of Membership::Watch.
 absl::StatusOr<PeerGroup> MemberGroup(Manager& manager, Membership& members,
                                       MemberFilter filter = {});
+
+namespace internal {
+// The same for Node::Group, whose quorums are compared with the number of `configured` members.
+absl::StatusOr<PeerGroup> MemberGroupOf(Manager& manager, Membership& members, MemberFilter filter,
+                                        std::shared_ptr<const std::atomic<size_t>> configured);
+}  // namespace internal
 
 }  // namespace grid
 

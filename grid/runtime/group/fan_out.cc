@@ -163,7 +163,9 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
   std::optional<ReadyCompletion> ready = needed_ == 0 ? Deliver() : Decide();
   if (!ready.has_value()) return;
   if (needed_ != 0) unused.swap(unread_);
+  const bool succeeded = succeeded_ >= needed_;
   lock.unlock();
+  if (checks_majority_ && succeeded) set_->WarnIfMinority(needed_);
   for (const RawPeerResult& result : unused) {
     if (warns && !result.response.ok())
       WarnIfMissed(calls_[result.index], result.response.status());

@@ -41,6 +41,8 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   FanOut(std::shared_ptr<PeerSet> set, std::span<const RawPeerRequest> targets);
 
   // Makes it a quorum call. Must precede Send, which must follow only if this returns true.
+  // Before AwaitQuorum: its success is passed to PeerSet::WarnIfMinority.
+  void WarnIfMinority() { checks_majority_ = true; }
   // `needed` 0: a majority. If `refusal` is an error, the call fails with it. `on_result` may be null.
   bool AwaitQuorum(size_t needed, bool cancel_rest, absl::Status refusal, ResultCallback on_result,
                    RawQuorumCompletion completion);
@@ -104,6 +106,7 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   // Of a quorum call.
   size_t needed_ = 0;
   bool cancel_rest_ = false;
+  bool checks_majority_ = false;
   ResultCallback on_result_;
   RawQuorumCompletion quorum_ ABSL_GUARDED_BY(mutex_);
 };
