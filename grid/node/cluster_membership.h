@@ -66,7 +66,8 @@ class ClusterMembership final : public Membership {
 
   // On the thread of `io`, until the members end.
   static asio::awaitable<void> TellOthers(MembershipWatcher registered, std::weak_ptr<Parts> weak);
-  static asio::awaitable<void> FollowOurselves(MembershipWatcher views, std::weak_ptr<Parts> weak);
+  static asio::awaitable<void> FollowOurselves(MembershipWatcher views, uint64_t incarnation,
+                                               std::weak_ptr<Parts> weak);
 
   const std::shared_ptr<Parts> parts_;
 };
