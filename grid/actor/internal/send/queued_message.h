@@ -106,6 +106,7 @@ class QueuedMessage {
   uint64_t place_ = 0;  // in the order of sending
   uint64_t lookup_ = 0;
   TimePoint paused_until_;
+  bool after_outage_ = false;                   // it has waited for a failover or a restart
   TimePoint expected_from_ = TimePoint::min();  // as in CalleeStart
   absl::Status start_error_;
   absl::Status actor_error_;  // the last that has ended the actor or its start; kept for a timeout

@@ -159,6 +159,9 @@ class TargetQueue {
   void Unsettle(Message* first, TimePoint now);
   // They stop waiting.
   void PassUnsettled();
+  // Whether the message has outlasted an outage, and a limit of our own connection has then rejected it.
+  static bool AwaitsConnection(const Message& message, const Candidate& target,
+                               const absl::Status& failure);
   // The pause before a retry that is not counted as an attempt, if the failure deserves one.
   std::optional<std::chrono::milliseconds> FreeRetry(Message& message, const absl::Status& failure);
 
