@@ -126,24 +126,23 @@ void ChangeFeeds::Sweep() {
 
 // --- Lookups ---
 
-void ChangeFeeds::LookUp(std::weak_ptr<Location> location, const Selector& selector) {
+void ChangeFeeds::LookUp(const std::shared_ptr<Location>& location, const Selector& selector) {
   const std::lock_guard lock(mutex_);
   if (directory_ == nullptr) return;
   if (lookups_ == 0) silent_since_ = table_.clock().Now();
-  unasked_.emplace_back(std::move(location), selector);
-  AskNext();
   CheckLater();
+  // Let a known selector pass the new ones, which hold their places throughout a failover.
+  if (lookups_ < kMaxLookupsOfSelectors * (location->IsCurrent() ? 2 : 1))
+    return Ask(location, selector);
+  unasked_.emplace_back(location, selector);
 }
 
-void ChangeFeeds::AskNext() {
-  for (; !unasked_.empty() && lookups_ < kMaxLookupsOfSelectors; unasked_.pop_front()) {
-    const auto& [location, selector] = unasked_.front();
-    if (location.expired()) continue;
-    ++lookups_;
-    ++table_.counters()[&ActorStats::resolved];
-    directory_->Resolve(selector, kSelectorLookupTimeout,
-                        Callback(&ChangeFeeds::OnResolved, location, GenerationOf(selector)));
-  }
+void ChangeFeeds::Ask(const std::weak_ptr<Location>& location, const Selector& selector) {
+  if (location.expired()) return;
+  ++lookups_;
+  ++table_.counters()[&ActorStats::resolved];
+  directory_->Resolve(selector, kSelectorLookupTimeout,
+                      Callback(&ChangeFeeds::OnResolved, location, GenerationOf(selector)));
 }
 
 void ChangeFeeds::OnResolved(const std::weak_ptr<Location>& weak, uint64_t generation,
@@ -156,7 +155,8 @@ void ChangeFeeds::OnResolved(const std::weak_ptr<Location>& weak, uint64_t gener
                        std::ranges::any_of(feeds_, [&](const auto& one) {
                          return one.second.generation == generation;
                        });
-  AskNext();
+  for (; !unasked_.empty() && lookups_ < kMaxLookupsOfSelectors; unasked_.pop_front())
+    Ask(unasked_.front().first, unasked_.front().second);
   lock.unlock();
   if (covered) unavailable_ = false;
   if (const auto location = weak.lock()) location->OnResolved(resolution, covered);

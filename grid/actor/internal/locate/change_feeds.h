@@ -44,7 +44,7 @@ class ChangeFeeds {
   // selectors, or if the selector was `denied` a watch of its own.
   bool Serve(const Selector& selector, bool denied);
   // Asks the directory, and passes the answer to Location::OnResolved.
-  void LookUp(std::weak_ptr<Location> location, const Selector& selector);
+  void LookUp(const std::shared_ptr<Location>& location, const Selector& selector);
   // Whether the directory is unreachable, silent or incomplete. Only known while there is a feed.
   bool unavailable() const { return unavailable_; }
 
@@ -70,7 +70,8 @@ class ChangeFeeds {
   uint64_t GenerationOf(const Selector& selector) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnEvent(uint64_t number, const absl::StatusOr<WatchEvent>& event);
 
-  void AskNext() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Ask(const std::weak_ptr<Location>& location, const Selector& selector)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnResolved(const std::weak_ptr<Location>& weak, uint64_t generation,
                   const absl::StatusOr<Resolution>& resolution);
 

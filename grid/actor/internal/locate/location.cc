@@ -482,8 +482,9 @@ void Location::Failed(Candidate& candidate, const absl::Status& failure) {
     if (missing) {
       d.targets.Remove(candidate.target.name, candidate.target.epoch);
       d.learned.erase({candidate.target.name, candidate.target.epoch});
-      // It may have registered again, under an epoch that the watch has not reported.
-      d.has_all = false;
+      // It may have registered again, under an epoch that the watch has not reported. But don't wait
+      // for an unavailable directory to confirm that a single-use name has ended during a gap.
+      d.has_all &= d.fed() && !CanRefresh() && candidate.single_use;
     } else if (!counted) {
       IsClosed(failure) ? d.targets.Shut(candidate) : d.targets.Leave(candidate);
       if (watchable && IsDisconnected(failure) && !candidate.disconnected)

@@ -251,7 +251,10 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
   if (first.maybe_executed) attempts.Failed(Delivery::kMaybeExecuted);
   ++attempts.made;
   // Its member has said so twice, so it has gone, although the directory still lists it.
-  if (IsNoSuchTarget(failure) && attempts.looked_up_epoch == subscriber.target->target.epoch) {
+  // Once is enough where Location::Failed needs no confirmation.
+  if (IsNoSuchTarget(failure) &&
+      (attempts.looked_up_epoch == subscriber.target->target.epoch ||
+       (subscriber.target->single_use && !IsVanished(failure) && outbox.HasAll()))) {
     return Relocate(failed, failure);
   }
   const NextStep next = outbox.Decide({.status = failure,
