@@ -17,12 +17,10 @@
 #include <exception>
 #include <filesystem>
 #include <functional>
-#include <future>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <stdexcept>
 #include <string_view>
 #include <system_error>
 #include <type_traits>
@@ -32,7 +30,6 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/isolated/isolated_pipe.h"
-#include "grid/actor/internal/isolated/isolated_system.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/admin/plugin_trial.h"
@@ -422,22 +419,6 @@ absl::StatusOr<std::vector<std::string>> FindPlugins(const std::string& folder) 
   return found;
 }
 
-// Connects at the first use, so that an actor that never sends needs no connections.
-ActorSystem& ConnectOnce(std::optional<Node>* client, const IsolatedSettings& settings,
-                         const std::string& local) {
-  const auto connect = [&] {
-    NodeOptions options = internal::ClientOptionsFrom(settings, local);
-    // Within IsolatedProcessesOptions::start and stop. A client that is late keeps trying.
-    options.start_timeout = std::chrono::seconds(5);
-    options.drain_timeout = std::chrono::seconds(2);
-    return client->emplace(std::move(options)).Start();
-  };
-  // An actor's thread may defer the work that it posts, so it can't start a node itself.
-  static const absl::Status started = std::async(std::launch::async, connect).get();
-  if ((*client)->HasDirectory()) return (*client)->actors();
-  throw std::runtime_error("the actor's process can't become a client: " + started.ToString());
-}
-
 }  // namespace
 
 absl::StatusOr<std::vector<std::string>> LoadPlugins(Node& node, const std::string& folder) {
@@ -499,15 +480,7 @@ std::optional<int> RunIsolatedPluginActor(int argc, char** argv,
       file.library != nullptr ? absl::OkStatus() : absl::InvalidArgumentError(dlerror());
   Node node(NodeOptions{.client = true});
   if (status.ok()) status = CallPlugin(file, node);
-  if (status.ok()) {
-    std::optional<Node> sender;
-    const auto stop = [&sender] {
-      const absl::Status stopped = sender.has_value() ? sender->Stop() : absl::OkStatus();
-      if (!stopped.ok()) std::fprintf(stderr, "%s\n", stopped.ToString().c_str());
-    };
-    return internal::RunIsolatedWith(argc, argv, internal::AdditionsOf(node).kinds, client,
-                                     {std::bind_front(ConnectOnce, &sender), stop});
-  }
+  if (status.ok()) return RunIsolatedActor(argc, argv, internal::AdditionsOf(node).kinds, client);
   // The host logs this.
   std::fprintf(stderr, "%s\n", InPlugin(file.path, status).ToString().c_str());
   return EXIT_FAILURE;

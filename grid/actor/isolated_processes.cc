@@ -103,7 +103,7 @@ class IsolatedActor final : public Actor {
       if (cell == nullptr) return;
       // The process may be the first to notice.
       if (!cell->lease().valid()) cell->LoseLease(cell->lease().why());
-      cell->StopBecause(mode, why);
+      why.ok() ? cell->StopSelf(mode) : cell->StopBecause(mode, why);
     };
     BeginFunction begin = [start = std::move(start), lease = context.lease(),
                            stop = std::move(stop)](IsolatedProcess& process,

@@ -19,8 +19,8 @@
 // keep running. If a handler hangs, its sender waits until the deadline, and the process ends when
 // the actor is stopped. The standard error of the process goes to the host's log.
 //
-// In the process, the actor's lease ends when the host's does, by the same clock. The actor's
-// context has no system unless RunIsolatedActor is given a `client` (isolated_client.h). When the
+// In the process, the actor's lease ends when the host's does, by the same clock. RunIsolatedActor
+// says when the actor's context has a system. When the
 // actor is stopped, its name is released once the process has ended. That happens after OnStop, or
 // when the process is killed because the time `stop` has passed. StopMode::kKill and a lost lease
 // kill the process at once, without OnStop, except as ActorOptions::fenced_stop_hook says. The process
@@ -71,7 +71,7 @@ struct IsolatedProcessesOptions {
   size_t max_frame_bytes = size_t{128} << 20;  // of one message or response, with its header
   size_t max_line_bytes = 4096;                // of standard error; longer lines are split
   std::shared_ptr<LogSink> log = nullptr;      // null: DefaultLog
-  // For the library: how the process of a plugin's actor connects to the host's cluster.
+  // For the library: how the process of a Node's actor connects to the host's cluster.
   IsolatedSettings node_settings = {};
 };
 
@@ -103,7 +103,9 @@ class IsolatedProcesses {
 
 // Returns nullopt in the host program. In the process of an actor it runs the actor and ends the
 // process; if it returns a value, exit with that status. Call it before starting threads or opening
-// files. `client` lets the actor send to other actors, which it can't do if `client` is null.
+// files. `client` says how the actor reaches other actors (isolated_client.h). Without it, the actor of
+// a Node gets its member's credentials at its first ActorContext::system, and becomes a client of the
+// cluster. With it, even if it returns an empty client, the process gets no credentials.
 std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kinds,
                                     const IsolatedClientFunction& client = nullptr);
 

@@ -9,6 +9,7 @@
 #include <charconv>
 #include <cstdlib>
 #include <functional>
+#include <future>
 #include <map>
 #include <memory>
 #include <string_view>
@@ -125,6 +126,8 @@ class IsolatedMain {
         return Start(std::move(frame));
       case IsolatedFrame::kLetter:
         return Put(std::move(frame), std::move(payload));
+      case IsolatedFrame::kNodeSettings:
+        return node_settings_.set_value(std::move(frame.node_settings));
       case IsolatedFrame::kCancel:
         if (const auto found = open_.find(frame.id); found != open_.end()) {
           found->second->Cancel(absl::CancelledError("cancelled by the sender"));
@@ -158,6 +161,7 @@ class IsolatedMain {
           absl::StrCat("this program has no kind for ", arguments->name.text())));
     }
     if (client_ != nullptr) {
+      if (frame.of_node) (void)pipe_->Send({.what = IsolatedFrame::kOwnClient});
       absl::StatusOr<std::unique_ptr<IsolatedSystem>> system =
           IsolatedSystem::Make(io_, client_,
                                {.start = *arguments,
@@ -175,9 +179,12 @@ class IsolatedMain {
       Say({.what = IsolatedFrame::kStop, .mode = static_cast<uint8_t>(mode)});
     };
     const Name name = arguments->name;
-    if (client_ == nullptr && node_.system != nullptr) {
-      runtime_->lazy_system = std::bind_front(node_.system, std::move(frame.node_settings),
-                                              IsolatedClientName(name, frame.epoch));
+    if (client_ == nullptr && frame.of_node) {
+      runtime_->lazy_system = [this,
+                               local = IsolatedClientName(name, frame.epoch)]() -> ActorSystem& {
+        static const IsolatedSettings settings = FetchNodeSettings();
+        return node_.system(settings, local);
+      };
     }
     ActorOptions options = kind->options;
     options.idle = {};  // the host decides when an idle actor stops
@@ -199,6 +206,11 @@ class IsolatedMain {
       Say({.what = IsolatedFrame::kHandled, .id = id});
     });
   }
+  IsolatedSettings FetchNodeSettings() {
+    std::future<IsolatedSettings> settings = node_settings_.get_future();
+    Say({.what = IsolatedFrame::kNodeSettings});
+    return settings.get();
+  }
   void Say(IsolatedFrame frame) {
     PostTo(io_, [this, frame = std::move(frame)] { (void)pipe_->Send(frame); });
   }
@@ -218,7 +230,7 @@ class IsolatedMain {
   }
 
   void OnStopped(const absl::Status& why) {
-    if (node_.stop != nullptr) node_.stop();
+    node_.stop();
     if (system_ == nullptr) return Finish(why);
     system_->Stop([this, why] { Finish(why); });
   }
@@ -273,6 +285,7 @@ class IsolatedMain {
   std::shared_ptr<IsolatedPipe> pipe_;
   std::shared_ptr<LeaseToken::State> lease_;
   std::unique_ptr<IsolatedSystem> system_;  // null: the actor reaches nobody
+  std::promise<IsolatedSettings> node_settings_;
   std::shared_ptr<ActorRuntime> runtime_;
   std::shared_ptr<ActorCell> cell_;
   std::map<uint64_t, std::shared_ptr<OpenLetter>> open_;
@@ -287,11 +300,6 @@ std::optional<Name> IsolatedActorName(int argc, char** argv) {
   if (argc < 4 || std::string_view(argv[1]) != internal::kIsolatedFlag) return std::nullopt;
   const absl::StatusOr<Name> name = Name::Parse(argv[3]);
   return name.ok() ? std::optional<Name>(*name) : std::nullopt;
-}
-
-std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kinds,
-                                    const IsolatedClientFunction& client) {
-  return internal::RunIsolatedWith(argc, argv, kinds, client, {});
 }
 
 std::optional<int> internal::RunIsolatedWith(int argc, char** argv, const KindTable& kinds,

@@ -51,6 +51,8 @@ struct IsolatedFrame {
     kStop = 6,     // to it: the actor stops after what it handles. From it: it wants to: mode
     kStopped = 7,  // from it: the actor has; the payload says why, as an outcome
     kHandled = 8,  // from it: id. The letter's handler has ended, and its answer comes later
+    kNodeSettings = 9,  // from it: a request; to it: node_settings
+    kOwnClient = 10,    // from it, before its actor exists: it must never get node_settings
   };
   uint8_t what = kStart;
   uint64_t id = 0;
@@ -71,10 +73,11 @@ struct IsolatedFrame {
   std::string traceparent = {}, tracestate = {}, metadata = {};  // Sender::meta
   uint8_t mode = 0;                                              // a StopMode
   bool hook_failed = false;                                      // of kStopped
+  bool of_node = false;  // of kStart: the host has node_settings
   MSGPACK_DEFINE_MAP(what, id, start, settings, epoch, time, max_frame_bytes, type_bytes, nil, host,
                      instance, address, tls_subject, actor, client, published, mode, traceparent,
                      tracestate, metadata, source, role, subject, alternative_names, node_settings,
-                     hook_failed);
+                     hook_failed, of_node);
 };
 
 // An outcome as a payload, with all that its status carries, and back.

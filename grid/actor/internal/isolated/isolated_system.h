@@ -22,7 +22,7 @@ namespace grid::internal {
 // IsolatedClientArguments::local: the actor's name, cut to what a client may have, and the epoch.
 std::string IsolatedClientName(const Name& actor, uint64_t epoch);
 
-// A Node in place of an IsolatedSystem, for the actors of plugins. Both functions may block.
+// A Node in place of an IsolatedSystem, if the host is a Node. Both functions may block.
 struct IsolatedNode {
   // For each ActorContext::system. The settings are IsolatedProcessesOptions::node_settings.
   std::function<ActorSystem&(const IsolatedSettings& settings, const std::string& local)> system;

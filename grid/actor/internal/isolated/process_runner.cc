@@ -135,7 +135,7 @@ void IsolatedProcess::Start(IsolatedFrame start, LeaseToken lease, StopFunction 
   lease_told_ = lease_.until();
   start.time = ToWire(lease_told_);
   start.settings = runner_->options().settings;
-  if (plugin_ != nullptr) start.node_settings = runner_->options().node_settings;
+  start.of_node = !runner_->options().node_settings.empty();
   start.max_frame_bytes = runner_->options().max_frame_bytes;
   lease_timer_.Set(runner_->clock().Now() + kLeasePeriod);
   if (absl::Status sent = pipe_->Send(start); !sent.ok()) {
@@ -332,6 +332,16 @@ void IsolatedProcess::OnFrame(IsolatedFrame frame, Buffer payload) {
       if (!stopping_) stop_(StopMode::kAfterCurrent, why);
       return;
     }
+    case IsolatedFrame::kOwnClient:
+      has_own_client_ = true;
+      return;
+    case IsolatedFrame::kNodeSettings:
+      if (has_own_client_ || !pipe_
+                                  ->Send({.what = IsolatedFrame::kNodeSettings,
+                                          .node_settings = runner_->options().node_settings})
+                                  .ok())
+        Kill();
+      return;
     case IsolatedFrame::kHandled:
       if (const auto open = open_.find(frame.id); open != open_.end() && open->second.handled) {
         open->second.handled.Complete(&io(), absl::OkStatus());

@@ -128,6 +128,7 @@ class IsolatedProcess final : public std::enable_shared_from_this<IsolatedProces
   std::map<uint64_t, Open> open_;
   StopFunction stop_;
   Duration hook_time_{0};  // the limit of the stop hook, if there is one
+  bool has_own_client_ = false;
   absl::Status hook_error_ = absl::DataLossError("its process ended before its stop hook did");
   LeaseToken lease_;
   TimePoint lease_told_{};
