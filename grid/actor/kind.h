@@ -171,10 +171,10 @@ struct Kind {
   // For the library: the plugin that the process of an isolated actor must load.
   const internal::PluginFile* plugin = nullptr;
   // For a Node: an actor is started again, without a call and without start parameters, when it has
-  // ended with its member or its lease, or was not moved at its member's stop. An actor that has idled
-  // out or was stopped stays down, unless that happened just before or during a failure. The hosts keep
-  // the names in memory, so a restart of all hosts forgets them. This needs Activation::OnCall and
-  // exclusive names.
+  // ended with its member or its lease, by a member's stop, rebalancing or a new version, or by failed
+  // restarts. It stays down after a deliberate stop or its idle timeout, unless a failure coincides, and
+  // after too many exceptions. The hosts keep the names in memory, so one of them must remain. This needs
+  // Activation::OnCall and exclusive names.
   bool revive = false;
 
   // kInvalidArgument names the field.

@@ -10,8 +10,10 @@
 #include "absl/strings/str_join.h"
 #include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/actor/internal/supervise/reviver.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/server/registry_host.h"
+#include "grid/loop/io_gate.h"
 #include "grid/loop/io_strand.h"
 #include "grid/node/cluster_discovery.h"
 #include "grid/node/cluster_service.h"
@@ -68,7 +70,7 @@ absl::StatusOr<std::unique_ptr<NodeParts>> NodeParts::Make(
     Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
     DirectoryChoice choice, KindTable kinds, std::shared_ptr<const ProcessId> process,
     std::shared_ptr<ProgramReporter> program) {
-  std::unique_ptr<NodeParts> made(new NodeParts(io, options));
+  std::unique_ptr<NodeParts> made(new NodeParts(manager, io, options));
   absl::Status status = made->MakeNames(manager, std::move(choice), std::move(process));
   if (status.ok()) status = made->MakeActors(manager, std::move(kinds));
   if (status.ok()) status = made->MakeMembers(manager, std::move(program));
@@ -76,13 +78,16 @@ absl::StatusOr<std::unique_ptr<NodeParts>> NodeParts::Make(
   return made;
 }
 
-NodeParts::NodeParts(boost::asio::io_context& io, const NodeOptions& options)
-    : io_(io),
+NodeParts::NodeParts(Manager& manager, boost::asio::io_context& io, const NodeOptions& options)
+    : manager_(manager),
+      io_(io),
+      gate_(std::make_shared<IoGate>(io)),
       options_(options),
       clock_(options.manager.clock != nullptr ? options.manager.clock : RealClock()),
       report_(std::make_shared<DirectoryReporter>([this] { return ReportDirectory(); })) {}
 
 NodeParts::~NodeParts() {
+  gate_->Close();
   report_->Close();
   discovery_.reset();
   revivers_.clear();
@@ -221,6 +226,13 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
   if (options_.client) return served;
   HoldMarkers();
   UpdateRevivers();
+  // The actor system runs no alarm after it has been destroyed with these parts.
+  static_cast<SystemCore&>(actors_->host())
+      .subscription_ends()
+      .OnLost([this](const Target& actor, bool with_its_lease) {
+        if (Reviver* const reviver = ReviverOf(actor.name)) reviver->OnLost(actor, with_its_lease);
+      });
+  served.Update(ServeLostActors());
   served.Update(drain_->Serve(manager));
   served.Update(ServeCluster(manager, members_, actors_));
   served.Update(ServeMemberReports(manager, actors_, report_, std::move(program)));
@@ -240,6 +252,7 @@ void NodeParts::UpdateRevivers() {
     } else if (!revivers_.contains(path)) {
       const Reviver::Options options{.io = io_,
                                      .clock = *clock_,
+                                     .manager = manager_,
                                      .directory = directory(),
                                      .members = *members_,
                                      .host = *kinds_,
@@ -250,6 +263,42 @@ void NodeParts::UpdateRevivers() {
       revivers_[path] = std::make_shared<Reviver>(kind.path, options);
     }
   }
+}
+
+Reviver* NodeParts::ReviverOf(const Name& actor) const {
+  const Kind* const kind = kinds_->kinds().Find(actor);
+  const auto found = kind != nullptr ? revivers_.find(kind->path.text()) : revivers_.end();
+  return found != revivers_.end() ? found->second.get() : nullptr;
+}
+
+absl::Status NodeParts::ServeLostActors() {
+  return kAdoptLostActors.Register(
+      manager_,
+      [gate = gate_, weak = std::weak_ptr(self_)](LostActors& actors, RequestContext& context) {
+        if (context.caller().is_client)
+          return absl::PermissionDeniedError("only a member can report lost actors");
+        gate->PostTo(weak, [lost = std::move(actors)](NodeParts* parts) {
+          for (const auto& [text, epoch] : lost) {
+            const absl::StatusOr<Name> name = Name::Parse(text);
+            if (Reviver* const reviver = name.ok() ? parts->ReviverOf(*name) : nullptr)
+              reviver->Adopt(*name, epoch);
+          }
+        });
+        return absl::OkStatus();
+      },
+      {.subroute = reserved::kLostActorsSubroute, .run_on = RunOn::kIoThread});
+}
+
+std::weak_ptr<void> NodeParts::HandOverRevivals() const {
+  if (std::ranges::none_of(kinds_->kinds().kinds(),
+                           [](const auto& kind) { return kind.second.revive; }))
+    return {};
+  const auto pending = std::make_shared<bool>();
+  // Use an alarm, so that this comes behind the losses of the actors that have just ended.
+  static_cast<SystemCore&>(actors_->host()).runtime().alarms->After(Duration(0), [this, pending] {
+    for (const auto& [path, reviver] : revivers_) reviver->HandOver(pending);
+  });
+  return pending;
 }
 
 void NodeParts::HoldMarkers() {

@@ -38,6 +38,7 @@ namespace grid::internal {
 
 class ClusterDiscovery;
 class Rebalancer;
+class IoGate;
 class Reviver;
 
 // The options of a client with the name `local` that connects to the member with these
@@ -87,24 +88,32 @@ class NodeParts {
   KindStarter& starter() const { return *starter_; }
   MemberDrain& drain() const { return *drain_; }
   const std::map<std::string, std::unique_ptr<Patrol>>& supervisors() const { return patrols_; }
+  // For a stop: sends the actors that await their revival to the other hosts. The result expires then.
+  std::weak_ptr<void> HandOverRevivals() const;
   DirectoryServer* directory_server() const { return names_.server.get(); }  // may be null
 
   void AddStats(NodeStats* stats) const;
 
  private:
-  NodeParts(boost::asio::io_context& io, const NodeOptions& options);
+  NodeParts(Manager& manager, boost::asio::io_context& io, const NodeOptions& options);
   absl::Status MakeNames(Manager& manager, DirectoryChoice choice,
                          std::shared_ptr<const ProcessId> process);
   bool VoteCounts() const;
   void StartRebalancer();
   // Keeps one Reviver for each present kind with Kind::revive.
   void UpdateRevivers();
+  // Null if the actor's kind has no Kind::revive.
+  Reviver* ReviverOf(const Name& actor) const;
+  absl::Status ServeLostActors();
   // Holds the markers of the present Kind::subscriptions, and releases all others.
   void HoldMarkers();
   absl::Status MakeActors(Manager& manager, KindTable kinds);
   absl::Status MakeMembers(Manager& manager, std::shared_ptr<ProgramReporter> program);
 
+  Manager& manager_;
   boost::asio::io_context& io_;
+  const std::shared_ptr<IoGate> gate_;
+  const std::shared_ptr<NodeParts*> self_ = std::make_shared<NodeParts*>(this);  // for `gate_`
   const NodeOptions options_;
   const std::shared_ptr<Clock> clock_;
   // Each uses those before it. Handlers know the shared ones only while they exist.

@@ -201,8 +201,12 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
     steps.Finish(end, work, run_hooks);
   }
   actors.subscription_ends().LeaveKeptToSession();
+  parts->HandOverRevivals();  // also now, because a blocked actor may take all remaining time
   const std::optional<absl::Status> stopped = steps.Await(
       last, [&](auto done) { actors.StopWithin(steps.Left(end), Completion<absl::Status>(done)); });
+
+  work = {[pending = parts->HandOverRevivals()] { return pending.expired(); }};
+  steps.Finish(std::min<TimePoint>(end + kTimeToLeave / 4, clock.Now() + 2 * kNotify), work);
 
   // 4. Keep the directory available for other members that stop. Of two voters that finish together,
   // at least one sees that the other does not stay.

@@ -3,6 +3,7 @@
 #include <atomic>
 
 #include "handlers/internal/reserved_ids.h"
+#include "handlers/internal/reserved_subroutes.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::internal {
@@ -50,7 +51,11 @@ constexpr OwnHandler kOwnHandlers[] = {
 };
 
 const OwnHandler* FindOwn(HandlerId handler, std::string_view subroute) {
-  if (!handler.of_library() || !subroute.empty()) return nullptr;
+  if (!handler.of_library()) return nullptr;
+  // Rules can't deny members this action, which the revival of actors depends on.
+  static constexpr OwnHandler kLostActors{reserved::kStartActor, kDiscover};
+  if (handler == kLostActors.id && subroute == reserved::kLostActorsSubroute) return &kLostActors;
+  if (!subroute.empty()) return nullptr;
   for (const OwnHandler& own : kOwnHandlers) {
     if (own.id == handler) return &own;
   }

@@ -91,7 +91,9 @@ class ActorCell final : public ResidentBox {
   void LogFailure(const char* event, const absl::Status& error);
   std::shared_ptr<ActorSubscriptions>& subscriptions() { return subscriptions_; }
   bool has_stop_hook() const { return launched_ && actor_->stop_hook_ != nullptr; }
+  bool stopped_itself() const { return stopped_itself_; }
   void StopSelf(StopMode mode) {
+    stopped_itself_ = true;
     runtime_->stop_self != nullptr ? runtime_->stop_self(mode) : Stop(mode);
   }
   // Runs `body` beside the handlers. The actor waits for it before it ends. When `body` ends, the
@@ -215,7 +217,10 @@ class ActorCell final : public ResidentBox {
   Lane body_;             // null: none runs
   absl::Status failure_;  // why the actor is to be restarted or stopped
   Ring<TimePoint> restarts_;
-  TimePoint began_;                     // of the first launch
+  TimePoint restart_failed_at_ = TimePoint::min();
+  std::atomic<bool> stopped_itself_{false};
+  int plain_handlers_ = 0;  // on the stack: a response may resume a lane inside its handler
+  TimePoint began_;         // of the first launch
   LetterCounters* counters_ = nullptr;  // of the last letter
   uint64_t handled_ = 0;                // not counted yet
   TimePoint used_;  // when the last letter began, or a coroutine was seen to run

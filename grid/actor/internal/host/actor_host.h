@@ -25,6 +25,8 @@ namespace grid::internal {
 // when OnStart has succeeded, so that other hosts can tell a failed start from a deliberate stop.
 inline constexpr char kReviveMark[] = "grid-revive";
 inline constexpr char kMarkStarting[] = "starting", kMarkStarted[] = "started";
+// A payload of the reason for an actor's end: failures of OnStart have helped to exhaust max_restarts.
+inline constexpr char kFailedRestartsUrl[] = "grid/actor/failed-restarts";
 inline bool IsMarkedStarting(const Attributes& attributes) {
   const auto mark = attributes.find(kReviveMark);
   return mark != attributes.end() && mark->second == kMarkStarting;

@@ -94,8 +94,7 @@ class SubscriptionBox final : public ResidentBox {
 // Those of one actor, on its strand.
 struct ActorSubscriptions {
   std::map<std::string, std::shared_ptr<SubscriptionBox>> by_topic;
-  size_t open_at_sweep = 0;     // closed ones are removed each time the map has doubled
-  bool stopped_itself = false;  // by ActorContext::Stop
+  size_t open_at_sweep = 0;  // closed ones are removed each time the map has doubled
 };
 
 }  // namespace grid::internal

@@ -57,9 +57,16 @@ void RevivalTable::OnRegistered(const Entry& entry, TimePoint now) {
   record.incarnation = entry.incarnation;
   record.epoch = entry.epoch;
   const bool runs = !IsMarkedStarting(entry.attributes) || entry.epoch == record.started_epoch;
-  if (runs || record.run.epoch == 0) record.run = {entry.member, entry.incarnation, entry.epoch};
+  if (runs || record.run.epoch == 0) {
+    record.run = {.member = entry.member,
+                  .incarnation = entry.incarnation,
+                  .epoch = entry.epoch,
+                  .started = runs,
+                  .lease_lost = record.run.lease_lost && record.run.epoch == entry.epoch};
+  }
   if (runs) {
     record.attempts = 0;
+    SetLost(entry.name, record, record.lost_epoch >= entry.epoch);
     return SetState(entry.name, record, State::kRunning);
   }
   const bool own = record.state == State::kRequested || record.state == State::kOwnStart;
@@ -70,6 +77,47 @@ void RevivalTable::OnRemoved(const Name& name, Record& record, TimePoint now) {
   if (record.state >= State::kEnded) return;
   if (ended_.size() + waiting_.size() >= max_absent_) return Forget(name);
   SetState(name, record, State::kEnded, now);
+}
+
+void RevivalTable::OnLost(const Name& name, uint64_t epoch, TimePoint now) {
+  const bool is_new = !records_.contains(name);
+  if (is_new && ended_.size() + waiting_.size() >= max_absent_) return;
+  Record& record = records_[name];
+  if (record.run.started && record.run.epoch > epoch) return;  // it has run since
+  if (record.run.epoch != epoch)
+    record.run = {.member = self_, .epoch = epoch, .end_seen = true, .started = true};
+  record.lost_epoch = epoch;
+  SetLost(name, record, true);
+  if (is_new) Enqueue(name, record, now);
+}
+
+void RevivalTable::OnLeaseLost(const Name& name, uint64_t epoch) {
+  const auto found = records_.find(name);
+  if (found != records_.end() && found->second.run.epoch == epoch)
+    found->second.run.lease_lost = true;
+}
+
+void RevivalTable::SetLost(const Name& name, Record& record, bool lost) {
+  if (!lost) lost_.erase(std::exchange(record.lost_number, 0));
+  if (!lost || record.lost_number != 0) return;
+  record.lost_number = ++losses_;
+  lost_.emplace(losses_, name);
+}
+
+LostActors RevivalTable::LostAfter(uint64_t& cursor) const {
+  LostActors actors;
+  for (auto at = lost_.upper_bound(cursor); at != lost_.end() && actors.size() < 1'000; ++at) {
+    actors.emplace(at->second.text(), records_.at(at->second).run.epoch);
+    cursor = at->first;
+  }
+  return actors;
+}
+
+bool RevivalTable::HasUnexamined() const {
+  return std::ranges::any_of(ended_, [this](const auto& ended) {
+    const Record& record = records_.at(ended.second);
+    return ended.first > examined_ && record.lost_number == 0 && record.run.member != self_;
+  });
 }
 
 std::optional<std::set<std::string>> RevivalTable::MembersToLookUp(TimePoint now) const {
@@ -85,6 +133,7 @@ std::optional<std::set<std::string>> RevivalTable::MembersToLookUp(TimePoint now
 }
 
 void RevivalTable::OnSessions(const Sessions& sessions, TimePoint asked) {
+  examined_ = asked - kLookupDelay;
   uint64_t own_epoch = UINT64_MAX, oldest_epoch = UINT64_MAX;
   for (const auto& [member, session] : sessions) {
     if (member == self_) own_epoch = session.epoch;
@@ -95,8 +144,13 @@ void RevivalTable::OnSessions(const Sessions& sessions, TimePoint asked) {
     const Run& run = record.run;
     const auto holder = sessions.find(run.member);
     // In a failover a member can lose its names and keep its incarnation. Its epoch shows that.
-    if (holder != sessions.end() && holder->second.incarnation == run.incarnation &&
-        (run.end_seen || holder->second.epoch < run.epoch)) {
+    const bool outlived = holder != sessions.end() &&
+                          holder->second.incarnation == run.incarnation &&
+                          (run.end_seen || holder->second.epoch < run.epoch);
+    if (outlived && run.lease_lost) record.lost_epoch = run.epoch;
+    if (record.lost_epoch >= run.epoch) {
+      Enqueue(name, record, asked);
+    } else if (outlived) {
       // A member that stops moves actors at its own pace. The rest are revived once it has left.
       if (!holder->second.stopping) Forget(name);
     } else if (!run.end_seen && oldest_epoch < run.epoch && run.epoch < own_epoch) {
@@ -131,7 +185,8 @@ void RevivalTable::OnResponse(const Name& name, const absl::StatusOr<StartResult
     record.started_epoch = result->epoch;
     if (record.epoch == result->epoch && record.run.epoch != result->epoch) {
       const bool ended = record.state >= State::kEnded;
-      record.run = {result->member, record.incarnation, record.epoch, ended};
+      record.run = {result->member, record.incarnation, record.epoch, ended, /*started=*/true};
+      SetLost(name, record, false);
       SetState(name, record, ended ? State::kEnded : State::kRunning, now);
     }
   }
@@ -142,6 +197,7 @@ void RevivalTable::OnResponse(const Name& name, const absl::StatusOr<StartResult
 }
 
 void RevivalTable::Enqueue(const Name& name, Record& record, TimePoint from) {
+  SetLost(name, record, true);
   const BackOff back_off{.first = kFirstPause, .most = kLongestPause};
   SetState(name, record, State::kWaiting, from + back_off.Pause(record.attempts + 1, /*random=*/0));
 }
@@ -160,6 +216,7 @@ void RevivalTable::SetState(const Name& name, Record& record, State state, TimeP
 void RevivalTable::Forget(const Name& name) {
   const auto found = records_.find(name);
   SetState(name, found->second, State::kRunning);  // the state without an index
+  SetLost(name, found->second, false);
   records_.erase(found);
 }
 
@@ -180,6 +237,7 @@ void Reviver::OnTimer() {
   }
   older_hosts_ = CountOlderHosts();
   if (!looking_up_) LookUpSessions();
+  ShareLost();
   Advance();
 }
 
@@ -194,6 +252,68 @@ void Reviver::OnNames(absl::StatusOr<WatchEvent> event) {
     names_.reset();
   }
   Advance();
+}
+
+void Reviver::OnLost(const Target& actor, bool with_its_lease) {
+  has_own_losses_ |= !with_its_lease;
+  with_its_lease ? table_.OnLeaseLost(actor.name, actor.epoch) : Adopt(actor.name, actor.epoch);
+}
+
+void Reviver::Adopt(const Name& name, uint64_t epoch) {
+  table_.OnLost(name, epoch, options_.clock.Now());
+  SetTimer();
+}
+
+void Reviver::HandOver(std::shared_ptr<void> pending) {
+  handing_over_ = std::move(pending);
+  ShareLost();
+}
+
+void Reviver::ShareLost() {
+  has_own_losses_ &= table_.last_lost() != 0;
+  // Leave the losses that all hosts have seen to the oldest one, so that each is sent once to each host.
+  if (older_hosts_ > 0 && !has_own_losses_ && handing_over_ == nullptr) return;
+  const std::shared_ptr<const MembershipView> view = options_.members.View();
+  std::erase_if(other_hosts_, [&](const auto& host) {
+    const Member* const member = view->Find(host.first);
+    return member == nullptr || member->incarnation != host.second.incarnation;
+  });
+  const bool unexamined = handing_over_ != nullptr && table_.HasUnexamined();
+  bool finished = true;
+  for (const Member& member : view->members) {
+    if (member.name == options_.members.self() || member.state == MemberState::kDown ||
+        member.state == MemberState::kSuspect || IsInOrderlyStop(&member) ||
+        !RevivesKind(member.attributes, kind_))
+      continue;
+    OtherHost& host =
+        other_hosts_.try_emplace(member.name, OtherHost{member.incarnation}).first->second;
+    const bool lacks_some = host.cursor < table_.last_lost();
+    finished = finished && !lacks_some && !unexamined;
+    if (!lacks_some || std::exchange(host.sending, true)) continue;
+    OtherHost sent = host;
+    const LostActors lost = table_.LostAfter(sent.cursor);
+    // Go through the gate, because the response may come after the io_context has been destroyed.
+    kAdoptLostActors.Call(
+        options_.manager.Connection(member.name).Subroute(reserved::kLostActorsSubroute), lost,
+        {.timeout = kRevivalTimeout},
+        [gate = gate_, shared = IfAlive(this, &Reviver::OnShared, member.name, sent)](
+            const absl::StatusOr<NoPayload>& result) {
+          gate->Post([shared, result] { shared(result); });
+        });
+  }
+  if (finished) handing_over_ = nullptr;
+}
+
+void Reviver::OnShared(const std::string& member, OtherHost sent,
+                       const absl::StatusOr<NoPayload>& result) {
+  const auto host = other_hosts_.find(member);
+  if (host == other_hosts_.end() || host->second.incarnation != sent.incarnation) return;
+  host->second.sending = false;
+  if (absl::IsPermissionDenied(result.status())) Warn("actors at " + member, result.status());
+  // Skip a host of 0.7.0, which has no such handler. The timer repeats after any other error.
+  if (!result.ok() && !absl::IsUnimplemented(result.status())) return;
+  host->second.cursor = sent.cursor;
+  ShareLost();
 }
 
 bool Reviver::IsActorOfKind(const Entry& entry) const {
@@ -265,8 +385,12 @@ void Reviver::Advance() {
                            BindTo(options_.io, IfAlive(this, &Reviver::OnResponse, *name)));
   }
   options_.waiting += table_.waiting() - std::exchange(reported_, table_.waiting());
-  if (table_.idle() && names_.has_value()) return;
-  if (!std::exchange(timer_set_, true)) timer_.Set(now + RevivalTable::kLookupDelay);
+  if (!table_.idle() || table_.last_lost() != 0 || !names_.has_value()) SetTimer();
+}
+
+void Reviver::SetTimer() {
+  if (!std::exchange(timer_set_, true))
+    timer_.Set(options_.clock.Now() + RevivalTable::kLookupDelay);
 }
 
 void Reviver::Warn(const std::string& subject, const absl::Status& why) {

@@ -59,6 +59,10 @@ class SubscriptionEnds final : public std::enable_shared_from_this<SubscriptionE
                    size_t max_vanished)
       : alarms_(std::move(alarms)), residents_(std::move(residents)), max_vanished_(max_vanished) {}
 
+  // `lost` gets each actor with Kind::revive that has ended although the program has not asked for that,
+  // on the control thread. Call this before any actor starts.
+  using LostFunction = std::function<void(const Target& actor, bool with_its_lease)>;
+  void OnLost(LostFunction lost) { on_lost_ = std::move(lost); }
   // Calls Resident::Retire, and notes that the actor ends in order to move.
   void Retire(Resident& resident);
   // The actor does not move after all: it is stopped on purpose, or had ended already.
@@ -108,6 +112,7 @@ class SubscriptionEnds final : public std::enable_shared_from_this<SubscriptionE
   std::deque<Request> queued_ ABSL_GUARDED_BY(mutex_);
   int releases_ ABSL_GUARDED_BY(mutex_) = 0;  // in flight, for actors that move
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
+  LostFunction on_lost_;
 };
 
 }  // namespace grid::internal
