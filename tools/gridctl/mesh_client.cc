@@ -1,7 +1,9 @@
 #include "tools/gridctl/mesh_client.h"
 
 #include <algorithm>
+#include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/post.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/use_future.hpp>
 #include <optional>
@@ -9,8 +11,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/kind.h"
 #include "grid/base/log.h"
 #include "grid/membership/directory_membership.h"
+#include "grid/sleep.h"
 
 namespace grid::tools {
 namespace {
@@ -43,7 +47,7 @@ absl::Status MeshClient::Open(const DirectoryClientFlags& flags, DirectoryUse us
   auto members = MakeDirectoryMembership(
       directory(), {.io = &io(), .member = manager().local(), .client = true, .log = log_});
   if (!members.ok()) return members.status();
-  members_ = *std::move(members);
+  members_ = std::make_unique<MembersWithLoads>(*std::move(members));
   starter_ = std::make_unique<KindStarter>(directory(), *members_, manager(),
                                            KindStarterOptions{.io = &io()});
   absl::StatusOr<MembershipWatcher> watcher = members_->Watch();
@@ -62,6 +66,10 @@ absl::Status MeshClient::Open(const DirectoryClientFlags& flags, DirectoryUse us
 
 MeshClient::~MeshClient() {
   if (names_ == nullptr) return;
+  if (fetching_loads_.valid()) {
+    asio::post(io(), [this] { end_of_loads_.emit(asio::cancellation_type::terminal); });
+    fetching_loads_.wait();
+  }
   if (following_.valid()) {
     watcher_.Close();
     following_.wait();
@@ -77,6 +85,52 @@ asio::awaitable<void> MeshClient::Follow(std::promise<void> first) {
     if (!view.ok()) co_return;
     FollowView(**view);
     if (!told) first.set_value();
+  }
+}
+
+bool MeshClient::AnyKindPlacesByLoad() const {
+  const std::shared_ptr<const MembershipView> view = members_->View();
+  for (const Member& member : view->members) {
+    for (const std::string_view kind : member.Kinds()) {
+      const absl::StatusOr<Path> path = Path::Parse(kind);
+      if (path.ok() && internal::PlacementOf(*view, *path).mode() == Placement::Mode::kLeast)
+        return true;
+    }
+  }
+  return false;
+}
+
+void MeshClient::StartCallees() {
+  if (AnyKindPlacesByLoad()) FollowLoads();
+  actors_->StartCalleesBy(*starter_);
+}
+
+void MeshClient::FollowLoads() {
+  std::promise<void> promise;
+  const std::future<void> first = promise.get_future();
+  fetching_loads_ =
+      asio::co_spawn(io(), FetchLoads(std::move(promise)),
+                     asio::bind_cancellation_slot(end_of_loads_.slot(), asio::use_future));
+  first.wait_for(kReach);
+}
+
+asio::awaitable<void> MeshClient::FetchLoads(std::promise<void> first) {
+  const RequestOptions options{.timeout = std::chrono::seconds(1), .wait_for_ready = true};
+  const NoPayload nothing;
+  for (bool is_first = true;; is_first = false) {
+    const std::shared_ptr<const MembershipView> view = members_->View();
+    for (const Member& member : view->members) {
+      if (member.state != MemberState::kUp) continue;
+      const Connection to = manager().Connection(member.name);
+      auto report = co_await internal::kClusterReport.Call(to, nothing, options);
+      if (report.ok()) members_->SetValues(std::move(report->values));
+      if (report.ok()) break;
+      // Don't repeat a denied request, because each one adds a line to an audit log.
+      if (absl::IsPermissionDenied(report.status())) co_return;
+    }
+    if (is_first) first.set_value();
+    const absl::Status slept = co_await grid::Sleep(std::chrono::seconds(2));
+    if (!slept.ok()) co_return;
   }
 }
 

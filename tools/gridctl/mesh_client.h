@@ -10,6 +10,7 @@
 #define GRID_TOOLS_GRIDCTL_MESH_CLIENT_H_
 
 #include <boost/asio/awaitable.hpp>
+#include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/io_context.hpp>
 #include <chrono>
 #include <future>
@@ -24,6 +25,7 @@
 #include "grid/actor/kind_starter.h"
 #include "grid/membership/membership.h"
 #include "tools/gridctl/directory_client.h"
+#include "tools/gridctl/members_with_loads.h"
 
 namespace grid::tools {
 
@@ -56,6 +58,11 @@ class MeshClient {
   // All that are up; those that hold these entries.
   void ReachAll();
   void ReachHolders(const std::vector<Entry>& entries);
+  // Fetches the members' loads, and refreshes them from then on. Call it at most once.
+  void FollowLoads();
+  bool AnyKindPlacesByLoad() const;
+  // Lets messages start their actors. Call it at most once.
+  void StartCallees();
 
  private:
   MeshClient() = default;
@@ -63,13 +70,16 @@ class MeshClient {
   // Has a connection to each member that is there, until the watcher is closed.
   boost::asio::awaitable<void> Follow(std::promise<void> first);
   void FollowView(const MembershipView& view);
+  boost::asio::awaitable<void> FetchLoads(std::promise<void> first);
 
   std::shared_ptr<LogSink> log_;
   std::unique_ptr<DirectoryClient> names_;
   std::unique_ptr<ActorSystem> actors_;
-  std::unique_ptr<Membership> members_;
+  std::unique_ptr<MembersWithLoads> members_;
   std::unique_ptr<KindStarter> starter_;
   MembershipWatcher watcher_;
+  boost::asio::cancellation_signal end_of_loads_;
+  std::future<void> fetching_loads_;
   std::future<void> following_;     // ends with the watcher
   std::set<std::string> followed_;  // of the thread that follows
 };

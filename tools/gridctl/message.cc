@@ -145,10 +145,10 @@ int Run(const MessageFlags& flags, Targets targets, Verb verb) {
   if (const absl::StatusOr<Name> name = Name::Parse(flags.path);
       name.ok() && holders->empty() && targets == Targets::kOne) {
     (*mesh)->ReachAll();
-    (*mesh)->actors().StartCalleesBy((*mesh)->starter());
+    (*mesh)->StartCallees();
     to->selector = Selector::Of({*name});
   }
-  if (targets == Targets::kSubscribers) (*mesh)->actors().StartCalleesBy((*mesh)->starter());
+  if (targets == Targets::kSubscribers) (*mesh)->StartCallees();
   to->policy.deadline = (*mesh)->timeout();
   const Recipients recipients =
       (*mesh)->actors().To(std::move(to->selector), std::move(to->routing), to->policy);

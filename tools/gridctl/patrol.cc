@@ -236,6 +236,7 @@ int RunPatrol(const PatrolFlags& flags) {
   if (!mesh.ok()) return Fail(mesh.status());
   // Otherwise the first actors all come to life on those that are there first.
   (*mesh)->ReachAll();
+  (*mesh)->FollowLoads();
   const auto log =
       SpdlogLog("gridctl", flags.client.client.verbose ? LogLevel::kDebug : LogLevel::kInfo);
   Patrols patrols(**mesh, flags, log);

@@ -77,6 +77,9 @@ int RunStart(StartFlags flags) {
   if (!flags.on.empty()) (*mesh)->AwaitMember(flags.on);
   (*mesh)->Reach(flags.on.empty() ? HostsOf(*(*mesh)->members().View(), request->name)
                                   : std::set<std::string>{flags.on});
+  if (request->placement.has_value() ? request->placement->mode() == Placement::Mode::kLeast
+                                     : (*mesh)->AnyKindPlacesByLoad())
+    (*mesh)->FollowLoads();
   const absl::StatusOr<StartResult> started =
       (*mesh)->starter().Start(*std::move(request), boost::asio::use_future).get();
   if (!started.ok()) {
