@@ -3,8 +3,8 @@
 //
 // Thread-safe, as every sink.
 //
-//   auto log = std::make_shared<testing::CaptureLog>(clock);
-//   EXPECT_EQ(log->Count("wrong token"), 1);
+//   const grid::testing::CaptureLog& log = cluster.log(0);
+//   EXPECT_EQ(log.Count("lost the connection"), 1u);
 #ifndef GRID_GRID_TESTING_CAPTURE_LOG_H_
 #define GRID_GRID_TESTING_CAPTURE_LOG_H_
 

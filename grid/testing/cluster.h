@@ -5,9 +5,9 @@
 // worker pool run there too, and may block: each has a thread, but no two threads run at the same
 // time (grid/testing/handler_threads.h), so that handlers and test may share variables.
 //
-//   testing::Cluster cluster({.nodes = 2, .seed = 7, .setup = [](int, Manager& manager) { ... }});
-//   ASSERT_TRUE(cluster.StartAll());
-//   absl::StatusOr<Buffer> reply = cluster.Call(0, 1, HandlerId{78}, AsBytes("hello"));
+//   grid::testing::Cluster cluster({.nodes = 2, .seed = 7, .setup = RegisterHandlers});
+//   ASSERT_TRUE(cluster.StartAll()) << cluster.LogText();
+//   const grid::Connection peer = cluster.Peer(0, 1);
 #ifndef GRID_GRID_TESTING_CLUSTER_H_
 #define GRID_GRID_TESTING_CLUSTER_H_
 

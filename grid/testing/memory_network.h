@@ -6,10 +6,8 @@
 // thread: the one that drives the clock and polls the io_contexts. Listeners, transports and dials
 // may outlive the MemoryNetwork.
 //
-//   testing::MemoryNetwork network(clock, {.seed = 7});
-//   options.network = network.Host("http://node1:9000");    // and likewise for node2
-//   ...
-//   network.Sever("http://node1:9000", "http://node2:9000");
+//   grid::testing::MemoryNetwork& network = cluster.network();
+//   network.Sever("http://node0:9000", "http://node1:9000");
 //
 // As in a real network, messages arrive whole and in order, after a random latency, and at a
 // limited rate if one is set. Each direction buffers a bounded number of unread bytes, and a writer

@@ -4,8 +4,8 @@
 // The Probe and its handler may go in either order; the failure is reported when the Probe goes.
 // Needs googletest. One thread.
 //
-//   testing::Probe<absl::StatusOr<Buffer>> reply("echo");
-//   peer.Request(HandlerId{78}, payload, {}, reply.Handler());
+//   grid::testing::Probe<absl::StatusOr<std::string>> reply("echo");
+//   kEcho.Call(peer, "hello", {}, reply.Handler());
 //   ASSERT_TRUE(cluster.RunUntil([&] { return reply.done(); }, 1s));
 //   EXPECT_TRUE(reply.value().ok());
 #ifndef GRID_GRID_TESTING_PROBE_H_

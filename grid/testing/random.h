@@ -2,8 +2,8 @@
 //
 // Not thread-safe. Not for anything but tests.
 //
-//   testing::Random random(seed);
-//   size_t size = random.Below(4096);
+//   grid::testing::Random random(/*seed=*/7);
+//   const size_t size = random.Below(4096);
 #ifndef GRID_GRID_TESTING_RANDOM_H_
 #define GRID_GRID_TESTING_RANDOM_H_
 

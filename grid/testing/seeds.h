@@ -1,7 +1,10 @@
 // Seeds: the seeds of a random test. Few by default, so that the suite is quick; GRID_SEEDS in the
 // environment asks for others:
 //
-//   for (const uint64_t seed : testing::Seeds(50)) { SCOPED_TRACE(seed); ... }
+//   for (const uint64_t seed : grid::testing::Seeds(50)) {
+//     SCOPED_TRACE(seed);
+//     EXPECT_LT(grid::testing::Random(seed).Below(6), 6u);
+//   }
 //
 //   GRID_SEEDS=20000 unit_tests --gtest_filter='SuccessionTest.*'      seeds 1 to 20000
 //   GRID_SEEDS=56-56 ...                                                seed 56 again

@@ -2,11 +2,11 @@
 // clock. A seed decides the faults: processes crash, freeze and restart, some or all links fail,
 // and clocks drift. A node is a machine, and its process may run under the name of another node.
 //
-//   testing::Simulation simulation({.nodes = 5, .seed = seed, .kinds = [] { return MyKinds(); }});
+//   grid::testing::Simulation simulation({.nodes = 5, .seed = 1, .kinds = MyKinds});
 //   for (int i = 0; i < 1000; ++i) {
 //     if (simulation.random().OneIn(50)) simulation.ChangeFaults();
 //     simulation.RunFor(20ms);
-//     simulation.actors(0).To("shop/cart/7").Call(...);
+//     if (simulation.runs(0)) simulation.actors(0).To("shop/cart/7").Call(kAdd, "apple", count);
 //   }
 //   simulation.Heal();
 //

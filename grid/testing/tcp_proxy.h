@@ -3,10 +3,9 @@
 //
 // It has a thread of its own; the object is made, used and destroyed on any one other.
 //
-//   testing::TcpProxy proxy({.delay = 25ms, .bytes_per_second = 100'000'000});
-//   options.local = "http://" + proxy.address();    // what the peers dial
-//   ...
-//   proxy.Forward(*manager.Listen("127.0.0.1:0"));  // where it really listens
+//   grid::testing::TcpProxy proxy({.delay = 25ms, .bytes_per_second = 100'000'000});
+//   grid::Manager server({.local = "http://" + proxy.address()});  // peers dial the proxy
+//   proxy.Forward(server.StartListening("127.0.0.1:0").value());
 //
 // The end of either direction, once all before it was passed on, closes the whole connection. Each
 // direction of each connection holds at most `queue_bytes`; whoever sends more waits, as TCP

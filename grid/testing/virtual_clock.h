@@ -4,9 +4,11 @@
 // The test owns it and drives it; managers, timers and the memory network share it. It belongs to
 // one thread, the one that drives it and polls the io_context; others may ask for the time.
 //
-//   auto clock = std::make_shared<testing::VirtualClock>();
-//   asio::io_context io;
-//   bool held = testing::RunUntil(io, *clock, [&] { return done; }, 5s);
+//   grid::testing::VirtualClock clock;
+//   boost::asio::io_context io;
+//   const grid::TimePoint start = clock.Now();
+//   grid::testing::RunFor(io, clock, 5s);
+//   EXPECT_EQ(clock.Now() - start, 5s);
 #ifndef GRID_GRID_TESTING_VIRTUAL_CLOCK_H_
 #define GRID_GRID_TESTING_VIRTUAL_CLOCK_H_
 

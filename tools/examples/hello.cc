@@ -2,6 +2,7 @@
 // lines between the markers.
 
 // [hello]
+#include <cstdlib>
 #include <iostream>
 
 #include "grid/manager.h"
@@ -10,21 +11,24 @@
 // One definition for both ends: the request type, the response type and an id.
 constexpr grid::SingleHandler<std::string, std::string> kHello{grid::HandlerId{9}};
 
+void Check(const absl::Status& status) {
+  if (status.ok()) return;
+  std::cerr << status << "\n";
+  std::quick_exit(1);
+}
+
 int main() {
   grid::Manager server({.local = "http://127.0.0.1:7420"});
-  grid::Manager client({.local = "greeter", .client = true});
+  Check(kHello.Register(server, [](const std::string& name) { return "hello " + name; }));
+  Check(server.StartListening().status());
 
-  absl::Status status =
-      kHello.Register(server, [](const std::string& name) { return "hello " + name; });
-  status.Update(server.Start());
-  status.Update(server.Listen().status());
-  status.Update(client.AddPeer(server.local()));
-  status.Update(client.Start());
+  grid::Manager client({.client = true});
+  Check(client.AddPeer(server.local()));
+  Check(client.Start());
 
   const auto greeting =
       kHello.CallBlocking(client.Connection(server.local()), "grid", {.wait_for_ready = true});
-  status.Update(greeting.status());
-  std::cout << (status.ok() ? *greeting : status.ToString()) << "\n";
-  return status.ok() ? 0 : 1;
+  Check(greeting.status());
+  std::cout << *greeting << "\n";
 }
 // [hello]

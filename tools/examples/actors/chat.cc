@@ -123,8 +123,7 @@ void Demonstrate() {
     users.push_back("chat/user/" + std::to_string(i));
     RequireOk(client.To(users.back()).Send(kLogIn, lines[0], asio::use_future).get(), "a login");
   }
-  const grid::Publisher room(
-      client.To(grid::Selector::Under(*grid::Path::Parse(kRoom)), grid::Routing::All()));
+  const grid::Publisher room = client.Topic(kRoom);
   const auto publish = [&] {
     lines.push_back("line " + std::to_string(lines.size()));
     RequireOk(room.Send(kLine, lines.back(), asio::use_future).get(), "a publication");
