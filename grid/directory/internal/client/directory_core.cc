@@ -317,7 +317,7 @@ void DirectoryCore::Forget(RetryLoop* loop) { loops_.erase(loop->shared_from_thi
 // --- Running operations ---
 
 void DirectoryCore::Run(TimePoint deadline, Cancellation& cancellation, RetryLoop::Attempt attempt,
-                        RetryLoop::Done finished) {
+                        RetryLoop::Done finished, bool shares_polling) {
   if (stopped_) return finished(IoGate::StoppedError());
   if (stats_[&DirectoryStats::operations] >= options_.limits.max_operations) {
     ++stats_[&DirectoryStats::operation_limit];
@@ -332,6 +332,7 @@ void DirectoryCore::Run(TimePoint deadline, Cancellation& cancellation, RetryLoo
                   --stats_[&DirectoryStats::operations];
                   finished(std::move(status));
                 });
+  if (const auto running = shares_polling ? loop.lock() : nullptr) running->SharePolling();
   cancellation.OnCancel([loop] {
     if (const auto running = loop.lock()) running->End(absl::CancelledError("cancelled"));
   });
@@ -359,11 +360,11 @@ bool DirectoryCore::MayPoll(const RetryLoop* loop) {
   return pollers_.contains(loop);
 }
 
-void DirectoryCore::OnPollerEnded(const RetryLoop* loop, bool answered) {
+void DirectoryCore::OnPollerEnded(const RetryLoop* loop, bool succeeded) {
   if (pollers_.erase(loop) == 0 || stopped_) return;
-  // Without an answer, only one other operation takes its place.
+  // After a failure, only one other operation takes its place.
   for (const auto& other : loops_) {
-    if (other->EndSleep() && !answered) return;
+    if (other->EndSleep() && !succeeded) return;
   }
 }
 
@@ -422,7 +423,8 @@ void DirectoryCore::Register(RegisterCall call, TimePoint deadline, Cancellation
       [this, operation](Duration limit, RetryLoop::Done done) {
         AttemptRegister(operation, limit, std::move(done));
       },
-      [this, operation](absl::Status status) { FinishRegister(*operation, std::move(status)); });
+      [this, operation](absl::Status status) { FinishRegister(*operation, std::move(status)); },
+      /*shares_polling=*/operation->call.holding == Holding::kExclusive);
 }
 
 void DirectoryCore::AttemptRegister(const std::shared_ptr<RegisterOperation>& operation,
@@ -432,10 +434,10 @@ void DirectoryCore::AttemptRegister(const std::shared_ptr<RegisterOperation>& op
   // What is given away from now on is newer than all that was seen; a repeated call may be answered
   // with what its first attempt got.
   const uint64_t newer_than = operation->unanswered ? 0 : seen_epoch_;
-  operation->unanswered = true;
+  const bool was_unanswered = std::exchange(operation->unanswered, true);
   backend_->Register(
       operation->call, limit,
-      [self = shared_from_this(), operation, incarnation = incarnation_, newer_than,
+      [self = shared_from_this(), operation, incarnation = incarnation_, newer_than, was_unanswered,
        done = std::move(done)](absl::StatusOr<Entry> entry) mutable {
         if (entry.ok() && entry->epoch <= newer_than) {
           self->TellRestored(*entry, newer_than);
@@ -453,6 +455,9 @@ void DirectoryCore::AttemptRegister(const std::shared_ptr<RegisterOperation>& op
           return done(absl::UnavailableError("the lease expired during the operation"));
         }
         if (entry.ok() || !MayPass(entry.status())) operation->unanswered = false;
+        // The leader has refused this attempt, so it leaves nothing to deregister.
+        if (absl::IsUnavailable(entry.status()) && IsRemote(entry.status()))
+          operation->unanswered = was_unanswered;
         if (absl::IsAborted(entry.status())) self->Renew();
         if (entry.ok()) operation->entry = *entry;
         done(entry.status());

@@ -94,7 +94,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   // Starts an operation, which ends early when `cancellation` says so. `finished` is called once,
   // with an error if it was refused: stopped, or too many.
   void Run(TimePoint deadline, Cancellation& cancellation, RetryLoop::Attempt attempt,
-           RetryLoop::Done finished);
+           RetryLoop::Done finished, bool shares_polling = false);
 
   // The session's lease runs.
   bool up() const { return up_; }
@@ -108,10 +108,11 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   void Forget(HeldRegistration* hold);
   void Forget(DirectoryWatch* watch);
   void Forget(RetryLoop* loop);
-  // Of the operations that fail repeatedly, only a few poll the directory. True: `loop` is one of them.
+  // Of the waiting exclusive registrations, only a few poll the directory. True: `loop` is one of them.
   // The others are woken when one of these ends.
   bool MayPoll(const RetryLoop* loop);
-  void OnPollerEnded(const RetryLoop* loop, bool answered);
+  void OnPollerEnded(const RetryLoop* loop, bool succeeded);
+  size_t operations() const { return loops_.size(); }
   // Asks soon whether the directory is complete, which it does not announce, for all watches together.
   void ProbeLater();
   // Counts registrations that the table lacks and that are not lost.

@@ -302,21 +302,23 @@ class HostedBackend final : public DirectoryBackend {
       outcome.ok() ? done(read(*outcome)) : done(outcome.status());
     };
     asked_->emplace(number, Question{std::move(answered), asio::make_work_guard(io_)});
-    handler.Call(server_(), message, {.timeout = Millis(limit), .priority = Priority::kControl},
-                 // On any thread, and after we have gone.
-                 [gate = gate_, asked = std::weak_ptr<Questions>(asked_),
-                  number](absl::StatusOr<Outcome> outcome) {
-                   if (!outcome.ok()) {
-                     outcome = NotReached(outcome.status());
-                   } else if (outcome->code != 0) {
-                     outcome = StatusOf(*outcome);
-                   }
-                   gate->PostTo(
-                       asked, [number, outcome = std::move(outcome)](Questions& questions) mutable {
-                         // Taken out before: it may be what ends us.
-                         questions.extract(number).mapped().done(std::move(outcome));
-                       });
-                 });
+    handler.Call(
+        server_(), message, {.timeout = Millis(limit), .priority = Priority::kControl},
+        // On any thread, and after we have gone.
+        [gate = gate_, asked = std::weak_ptr<Questions>(asked_),
+         number](absl::StatusOr<Outcome> outcome) {
+          if (!outcome.ok()) {
+            outcome = NotReached(outcome.status());
+          } else if (outcome->code != 0) {
+            outcome = StatusOf(*outcome);
+            if (absl::IsUnavailable(outcome.status()))
+              outcome = WithDelivery(outcome.status(), Delivery::kRejected, /*remote=*/true);
+          }
+          gate->PostTo(asked, [number, outcome = std::move(outcome)](Questions& questions) mutable {
+            // Taken out before: it may be what ends us.
+            questions.extract(number).mapped().done(std::move(outcome));
+          });
+        });
   }
 
   const std::function<Connection()> server_;

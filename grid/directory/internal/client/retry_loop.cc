@@ -38,10 +38,11 @@ void RetryLoop::OnAttempted(absl::Status status) {
   if (!MayPass(status)) return End(std::move(status));
   last_ = std::move(status);
   pausing_ = true;
-  // A sleeper still tries after the time of an attempt, in case the pollers fail for another reason.
-  sleeping_ = timer_.failures() > 0 && !core_->MayPoll(this);
-  sleeping_ ? timer_.Set(std::min<TimePoint>(deadline_, core_->Now() + core_->options().attempt))
-            : timer_.SetAfterFailure(deadline_);
+  sleeping_ = shares_polling_ && !core_->MayPoll(this);
+  if (!sleeping_) return timer_.SetAfterFailure(deadline_);
+  // Let all sleepers together still try ten times a second, because a name may turn out to be taken.
+  timer_.Set(std::min<TimePoint>(
+      deadline_, core_->Now() + std::chrono::milliseconds(100 * core_->operations())));
 }
 
 bool RetryLoop::EndSleep() {
@@ -51,12 +52,13 @@ bool RetryLoop::EndSleep() {
 }
 
 void RetryLoop::Wake() {
-  if (!pausing_) return;
+  if (!pausing_ || sleeping_) return;
   ++core_->stats()[&DirectoryStats::retries];
   Run();
 }
 
 void RetryLoop::OnTimer() {
+  sleeping_ = false;
   if (core_->Now() < deadline_) return Wake();
   End(absl::DeadlineExceededError(last_.ok()
                                       ? "the directory did not answer in time"
@@ -70,7 +72,7 @@ void RetryLoop::End(absl::Status why) {
   pausing_ = false;
   timer_.Clear();
   core_->Forget(this);
-  core_->OnPollerEnded(this, /*answered=*/!MayPass(why));
+  core_->OnPollerEnded(this, why.ok());
   // Not the attempt: it may be what called us.
   finished(std::move(why));
 }

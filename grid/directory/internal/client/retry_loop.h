@@ -32,6 +32,8 @@ class RetryLoop final : public CreationNumber, public std::enable_shared_from_th
             Done finished);
 
   void Run();
+  // Marks one of many operations that fail for the same reasons, so that only a few of them poll.
+  void SharePolling() { shares_polling_ = true; }
   // Ends a pause early: the reason for the last failure may be gone.
   void Wake();
   // The same in a later event, if it has left the polling to other operations. False if it has not.
@@ -49,6 +51,7 @@ class RetryLoop final : public CreationNumber, public std::enable_shared_from_th
   Attempt attempt_;
   Done finished_;  // null once called
   RetryTimer timer_;
+  bool shares_polling_ = false;
   bool pausing_ = false;
   bool sleeping_ = false;  // it pauses until a poller has ended
   absl::Status last_;
