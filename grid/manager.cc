@@ -79,10 +79,12 @@ void Manager::Stop() {
 
 // These two keep the core: `stopped` may destroy the Manager before they return.
 void Manager::StopAsync(absl::AnyInvocable<void()> stopped) {
+  if (stopped == nullptr) stopped = [] {};
   std::shared_ptr(core_)->StopAsync(std::move(stopped));
 }
 
 void Manager::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped) {
+  if (stopped == nullptr) stopped = [] {};
   std::shared_ptr(core_)->Drain(limit, std::move(stopped));
 }
 

@@ -16,6 +16,7 @@
 
 #include <boost/asio/awaitable.hpp>
 #include <memory>
+#include <stdexcept>
 #include <string_view>
 #include <type_traits>
 #include <utility>
@@ -79,7 +80,7 @@ class Registration {
                             registrar_,
                             [service = service_, function](const Req& request, Resp& response,
                                                            RequestContext& context) {
-                              return (service.get()->*function)(request, response, context);
+                              return (Checked(service).*function)(request, response, context);
                             },
                             options_));
   }
@@ -94,7 +95,7 @@ class Registration {
                    [service = service_, function](const Payload& request,
                                                   TypedStream<Resp, NoPayload>& stream,
                                                   RequestContext& context) {
-                     return (service.get()->*function)(request, stream, context);
+                     return (Checked(service).*function)(request, stream, context);
                    },
                    options_));
   }
@@ -107,7 +108,7 @@ class Registration {
                    registrar_,
                    [service = service_, function](TypedStream<Resp, Req>& stream,
                                                   RequestContext& context) {
-                     return Answer(*service, function, stream, context);
+                     return Answer(Checked(service), function, stream, context);
                    },
                    options_));
   }
@@ -120,7 +121,7 @@ class Registration {
                    registrar_,
                    [service = service_, function](TypedStream<Resp, Req>& stream,
                                                   RequestContext& context) {
-                     return (service.get()->*function)(stream, context);
+                     return (Checked(service).*function)(stream, context);
                    },
                    options_));
   }
@@ -153,6 +154,11 @@ class Registration {
     co_return co_await stream.Write(response);
   }
 
+  static Service& Checked(const std::shared_ptr<Service>& service) {
+    if (service == nullptr)
+      throw std::invalid_argument("Register got a null pointer as the service");
+    return *service;
+  }
   void Note(std::string_view method, const absl::Status& registered) {
     if (!registered.ok()) status_.Update(RegistrationError(method, registered));
   }

@@ -108,7 +108,7 @@ absl::Status Stream::WritePieceBlocking(PayloadRef piece, bool last,
 }
 
 void Stream::OnDrain(absl::AnyInvocable<void()> callback) {
-  if (backend_ != nullptr) backend_->OnDrain(std::move(callback));
+  if (backend_ != nullptr && callback != nullptr) backend_->OnDrain(std::move(callback));
 }
 
 void Stream::CloseSend() {

@@ -16,6 +16,7 @@ absl::Status LeaseToken::why() const {
 }
 
 void LeaseToken::OnLost(absl::AnyInvocable<void()> callback) const {
+  if (callback == nullptr) return;
   if (valid()) {
     std::lock_guard lock(state_->mutex_);
     // What passes the time just now is told by Lose, which comes later.

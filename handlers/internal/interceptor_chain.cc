@@ -80,6 +80,7 @@ class OutcomeReport::Observers {
 };
 
 OutcomeReport::OutcomeReport(std::vector<InterceptedCall::Observer> observers) {
+  std::erase(observers, nullptr);
   if (!observers.empty()) observers_ = std::make_shared<Observers>(std::move(observers));
 }
 

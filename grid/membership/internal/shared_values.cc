@@ -140,6 +140,11 @@ void SharedValues::Deliver() {
     if (auto value = AgreedValue(agreement.key)) agreed.emplace(number, *std::move(value));
   }
   for (auto& [number, value] : agreed) EndAgreement(number, std::move(value));
+  // End the waits of a member that has left, because it learns no further values.
+  if (!host_->Use([](Gossip& gossip) { return gossip.roster().left(); })) return;
+  const absl::Status left = absl::CancelledError("this node has left the cluster");
+  for (const auto& watch : Watches()) watch->End(left);
+  while (!agreements_.empty()) EndAgreement(agreements_.begin()->first, left);
 }
 
 void SharedValues::End(const absl::Status& why) {
