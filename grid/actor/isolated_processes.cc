@@ -99,11 +99,12 @@ class IsolatedActor final : public Actor {
     SetCaller(arguments_.caller, start);
     // The actor there ends with this one, whose mailbox it has.
     auto stop = [weak = context.cell_.weak_from_this()](StopMode mode, const absl::Status& why) {
-      const auto cell = weak.lock();
+      const auto cell = std::static_pointer_cast<ActorCell>(weak.lock());
       if (cell == nullptr) return;
       // The process may be the first to notice.
       if (!cell->lease().valid()) cell->LoseLease(cell->lease().why());
-      why.ok() ? cell->StopSelf(mode) : cell->StopBecause(mode, why);
+      if (why.ok()) return cell->StopSelf(mode);
+      cell->StopBecause(mode, why);
     };
     BeginFunction begin = [start = std::move(start), lease = context.lease(),
                            stop = std::move(stop)](IsolatedProcess& process,

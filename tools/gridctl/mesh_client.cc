@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "grid/actor/kind.h"
+#include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/base/log.h"
 #include "grid/membership/directory_membership.h"
 #include "grid/sleep.h"

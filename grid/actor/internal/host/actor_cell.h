@@ -195,7 +195,7 @@ class ActorCell final : public ResidentBox {
   std::atomic<TimePoint> deadline_{Letter::kNoDeadline};
   std::unique_ptr<std::multiset<TimePoint>> more_deadlines_ ABSL_GUARDED_BY(mutex_);
 
-  std::atomic<bool> was_stuck_{false};
+  std::atomic<bool> was_stuck_{false}, stopped_itself_{false};
   std::atomic<bool> started_with_hook_{false}, retiring_{false};
   std::atomic<bool> asked_to_retire_{false};  // with or without a hook
   // An early permit is one that was requested while the mailbox was open.
@@ -217,19 +217,18 @@ class ActorCell final : public ResidentBox {
   Lane body_;             // null: none runs
   absl::Status failure_;  // why the actor is to be restarted or stopped
   Ring<TimePoint> restarts_;
-  TimePoint restart_failed_at_ = TimePoint::min();
-  std::atomic<bool> stopped_itself_{false};
-  int plain_handlers_ = 0;  // on the stack: a response may resume a lane inside its handler
-  TimePoint began_;         // of the first launch
+  TimePoint began_;                     // of the first launch
   LetterCounters* counters_ = nullptr;  // of the last letter
   uint64_t handled_ = 0;                // not counted yet
   TimePoint used_;  // when the last letter began, or a coroutine was seen to run
   TimePoint idle_since_ ABSL_GUARDED_BY(mutex_);
   bool launching_ = false;
   bool launched_ = false;
-  bool finished_ = false;     // no message or timer begins any more
-  bool hook_waits_ = false;   // for its permit
-  bool interrupted_ = false;  // a kill or an exception may have left the state half changed
+  bool finished_ = false;          // no message or timer begins any more
+  bool hook_waits_ = false;        // for its permit
+  bool interrupted_ = false;       // a kill or an exception may have left the state half changed
+  bool in_plain_handler_ = false;  // its response may resume a lane before it returns
+  uint16_t restarts_since_failed_one_ = UINT16_MAX;
 };
 
 }  // namespace grid::internal

@@ -29,7 +29,7 @@ constexpr std::chrono::microseconds kLongestRun{200};
 
 void ActorCell::Run() {
   if (launching_ || finished_) return;
-  if (lanes_.empty() && plain_handlers_ == 0 && actor_ != nullptr) actor_->replaced_.clear();
+  if (lanes_.empty() && !in_plain_handler_ && actor_ != nullptr) actor_->replaced_.clear();
   size_t budget = kTurn;
   while (lanes_.size() < static_cast<size_t>(options_.concurrency)) {
     NextLetter next = Advance(budget);
@@ -85,9 +85,9 @@ ActorCell::NextLetter ActorCell::Advance(size_t& budget) {
       return {Next::kCoroutine, std::move(letter), coroutine};
     }
     const TimePoint deadline = BeginCall(*letter);
-    ++plain_handlers_;
+    const bool nested = std::exchange(in_plain_handler_, true);
     RunPlain(*letter, std::get<Actor::PlainBehaviour>(*behaviour), *time, budget);
-    --plain_handlers_;
+    in_plain_handler_ = nested;
     EndCall(deadline);
     handled = true;
   }
@@ -368,7 +368,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
       if (current->reply) current->reply.Fail(failure_);
     }
     current.reset();
-    if (lanes_.size() == 1 && plain_handlers_ == 0) actor_->replaced_.clear();
+    if (lanes_.size() == 1 && !in_plain_handler_) actor_->replaced_.clear();
     NextLetter next = Advance(budget);
     while (next.next == Next::kYield) {
       co_await asio::post(strand_, asio::use_awaitable);
