@@ -1,5 +1,5 @@
 // TopicSystem: publishes messages of 128 bytes in bursts, and begins the next burst when every
-// subscriber has had the last one.
+// subscriber has had the last one. The messages go to the topics in turn.
 //
 //   bench_<system>_sends --inflight 256 --subscribers 10 --port 9001
 #ifndef GRID_BENCH_COMMON_TOPICS_H_
@@ -8,6 +8,7 @@
 #include <CLI/CLI.hpp>
 #include <cstddef>
 #include <string>
+#include <vector>
 
 #include "bench/common/deliveries.h"
 #include "bench/common/sends.h"
@@ -23,13 +24,15 @@ class TopicSystem : public SendingSystem {
     app.add_option("--port", port_, "the first of two that it listens on")->required();
     app.add_option("--subscribers", subscribers_, "that each get every message")
         ->check(CLI::Range(1, 1'000));
+    app.add_option("--topics", topics_, "that each have those subscribers")
+        ->check(CLI::Range(1, 100'000));
   }
   Tally Run(const Workload& workload, const Window& window) override {
     Load load(workload, window);
     const std::string message(kBytes, 'x');
     uint64_t published = 0;
     for (Clock::time_point now = Clock::now(); !load.Over(now); now = Clock::now()) {
-      for (size_t i = 0; i < workload.inflight; ++i) Publish(message);
+      for (size_t i = 0; i < workload.inflight; ++i) Publish(next_topic_++ % topics_, message);
       Flush();
       published += workload.inflight;
       if (!heard_.WaitFor(published * subscribers_)) {
@@ -42,12 +45,19 @@ class TopicSystem : public SendingSystem {
   }
 
  protected:
-  virtual void Publish(const std::string& message) = 0;
+  virtual void Publish(size_t topic, const std::string& message) = 0;
   // What was published leaves now.
   virtual void Flush() {}
 
+  // The topics' names, which all have one length.
+  std::vector<std::string> Names(const std::string& prefix) const {
+    std::vector<std::string> names(topics_, prefix);
+    for (size_t i = 0; topics_ > 1 && i < topics_; ++i) names[i] += std::to_string(100'000 + i);
+    return names;
+  }
+
   int port_ = 0;
-  size_t subscribers_ = 1;
+  size_t subscribers_ = 1, topics_ = 1, next_topic_ = 0;
   Deliveries heard_;
 };
 

@@ -3,6 +3,7 @@
 #include <iostream>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "bench/common/topics.h"
 #include "bench/e2e/node_pair.h"
@@ -19,18 +20,21 @@ class GridTopics final : public TopicSystem {
 
   absl::Status Start() override {
     absl::Status status = nodes_.emplace(port_).Start();
-    for (size_t i = 0; i < subscribers_ && status.ok(); ++i) {
-      status =
-          nodes_->host.Subscribe("bench/news", kNews, [this](const std::string&) { heard_.Add(1); })
-              .status();
+    for (const std::string& topic : Names("bench/news")) {
+      for (size_t i = 0; i < subscribers_ && status.ok(); ++i) {
+        status = nodes_->host.Subscribe(topic, kNews, [this](const std::string&) { heard_.Add(1); })
+                     .status();
+      }
+      // Not Node::Topic, because this program is also built with the last release.
+      publishers_.emplace_back(
+          nodes_->caller.To(Selector::Under(*Path::Parse(topic)), Routing::All()));
     }
-    topic_.emplace(nodes_->caller.To(Selector::Under(*Path::Parse("bench/news")), Routing::All()));
     return status;
   }
 
  private:
-  void Publish(const std::string& message) override {
-    topic_->Send(kNews, message, [](const absl::Status& status) {
+  void Publish(size_t topic, const std::string& message) override {
+    publishers_[topic].Send(kNews, message, [](const absl::Status& status) {
       // The last burst may still wait for its acknowledgement when the nodes stop.
       if (!status.ok() && !absl::IsCancelled(status) && !absl::IsUnavailable(status)) {
         std::cerr << "a publication failed: " << status << "\n";
@@ -39,7 +43,7 @@ class GridTopics final : public TopicSystem {
   }
 
   std::optional<NodePair> nodes_;
-  std::optional<Publisher> topic_;
+  std::vector<Publisher> publishers_;
 };
 
 }  // namespace

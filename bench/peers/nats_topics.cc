@@ -50,7 +50,13 @@ class NatsTopics final : public TopicSystem {
       server_ = -1;
       return absl::UnavailableError("nats-server can't be started: is it installed?");
     }
-    const std::string subscribe = "SUB news 1\r\n";
+    subjects_ = Names("news");
+    const std::vector<std::string> ids = Names("1");
+    message_bytes_ =
+        absl::StrCat("MSG ", subjects_[0], " ", ids[0], " ", kBytes, "\r\n").size() + kBytes + 2;
+    std::string subscribe;
+    for (size_t i = 0; i < topics_; ++i)
+      absl::StrAppend(&subscribe, "SUB ", subjects_[i], " ", ids[i], "\r\n");
     for (size_t i = 0; i < subscribers_; ++i) {
       const int fd = Connect(subscribe);
       if (fd < 0) return absl::UnavailableError("nats-server does not answer");
@@ -98,8 +104,8 @@ class NatsTopics final : public TopicSystem {
     }
   }
 
-  void Publish(const std::string& message) override {
-    absl::StrAppend(&out_, "PUB news ", kBytes, "\r\n", message, "\r\n");
+  void Publish(size_t topic, const std::string& message) override {
+    absl::StrAppend(&out_, "PUB ", subjects_[topic], " ", kBytes, "\r\n", message, "\r\n");
   }
   void Flush() override {
     Write(publisher_, out_);
@@ -120,13 +126,12 @@ class NatsTopics final : public TopicSystem {
     }
   }
   // Removes what is whole, and answers pings. Returns the number of messages.
-  static uint64_t Take(std::string& text, int fd) {
-    static const size_t message = absl::StrCat("MSG news 1 ", kBytes, "\r\n").size() + kBytes + 2;
+  uint64_t Take(std::string& text, int fd) const {
     uint64_t messages = 0;
     size_t at = 0;
     while (at < text.size()) {
       const bool is_message = text[at] == 'M';
-      const size_t end = is_message ? at + message : text.find("\r\n", at) + 2;
+      const size_t end = is_message ? at + message_bytes_ : text.find("\r\n", at) + 2;
       if (end > text.size() || end < at + 2) break;
       if (!is_message && text.compare(at, 4, "PING") == 0) Write(fd, "PONG\r\n");
       messages += is_message;
@@ -138,6 +143,8 @@ class NatsTopics final : public TopicSystem {
 
   pid_t server_ = -1;
   int publisher_ = -1;
+  std::vector<std::string> subjects_;
+  size_t message_bytes_ = 0;  // as a subscriber gets it
   std::string out_;
   std::vector<pollfd> sockets_;
   std::vector<std::string> unread_;

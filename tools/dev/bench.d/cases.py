@@ -161,6 +161,7 @@ def further_cases(echoes: list[tuple[int, int]], names: tuple[int, ...] = (1_000
                              *(loads.node_calls("names", count) for count in names), loads.node_calls("topic", 100)])
     for count in SUBSCRIBERS:
         found += [*beside_release([loads.publish(TOPIC, count)]), loads.publish(NATS, count)]
+    found += [loads.many_topics(TOPIC), loads.many_topics(NATS)]
     found += [loads.ask(system, p) for p in ASKS_IN_FLIGHT for system in (ACTOR, CAF)]
     found += [*REPLICA_READS, loads.dispatch(1), loads.dispatch(2)]
     found += [loads.threads(1, 1), loads.threads(2, 4), loads.CIPHER, loads.IDLE_STREAMS, loads.IDLE_CONNECTIONS]

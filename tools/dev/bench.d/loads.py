@@ -219,6 +219,12 @@ def publish(system: System, subscribers: int) -> Case:
     return Case(f"publish 128 B to {subscribers}", system.name, system.program, run, ports=2)
 
 
+def many_topics(system: System) -> Case:
+    """As `publish`, to 5,000 topics in turn."""
+    run = ("--inflight", str(WINDOW), "--subscribers", "2", "--topics", "5000")
+    return Case("publish 128 B to 5,000 topics", system.name, system.program, run, ports=2)
+
+
 def node_calls(form: str, targets: int = 1) -> Case:
     """Two nodes, each on a core of its own, with the default options. `form` is that of bench_grid_calls_sends."""
     what = {"plain": "a plain handler", "kept": "a kept handle", "names": f"To(name), {targets:,} names",
