@@ -32,6 +32,25 @@ TEST_P(DirectoryContract, Watch_IsASnapshotAndThenEveryChange) {
   EXPECT_EQ(At(1).Stats().watches, 0u);
 }
 
+TEST_P(DirectoryContract, FeedHasOnlyChangesAndReportsAnOverflowAsAGap) {
+  Make({.adjust = [](int, DirectoryOptions& options) { options.limits.max_watch_events = 1; }});
+  Held earlier = Register(0, "r/k/a", Holding::kShared);
+  Watcher feed = At(1).WatchChanges(*Path::Parse("r/k")).value();
+  EXPECT_EQ(NextText(feed), "snapshot");
+  const Held elsewhere = Register(2, "r/kk/a"), later = Register(2, "r/k/b");
+  EXPECT_EQ(NextText(feed), "added r/k/b");
+  const uint64_t epoch = earlier->entry().epoch;
+  EXPECT_TRUE(Release(*earlier).ok());
+  const WatchEvent removed = Next(feed).value();
+  EXPECT_EQ(removed.kind, WatchEvent::Kind::kRemoved);
+  EXPECT_EQ(removed.entries.at(0).epoch, epoch);
+
+  std::vector<Held> unread(25);
+  for (size_t i = 0; i < unread.size(); ++i) unread[i] = Register(2, "r/k/" + std::to_string(i));
+  world().RunFor(milliseconds(500));
+  EXPECT_EQ(NextText(feed), "resynchronised");
+}
+
 TEST_P(DirectoryContract, Watch_OfNothing_BeginsWithAnEmptySnapshot) {
   Make();
   Watcher watcher = Watch(0, Under("none"));

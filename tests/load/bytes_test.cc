@@ -7,8 +7,11 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <numeric>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -58,6 +61,14 @@ struct Workload {
     shuffled = draw.OneIn(2);
     limited = draw.OneIn(4);
     waits = !draw.OneIn(4);
+    // One peer fills so many hung routes that it takes the server beyond its budget.
+    if (seed % 5 == 1) {
+      fault = kHung;
+      peers = 1;
+      routes = 512;
+      size = kBudget / 1024 - 16;
+      limited = false;
+    }
   }
 
   bool has_streams() const { return form >= Form::kRawStream; }
@@ -116,6 +127,7 @@ class LoadRun {
     }
     cluster_.RunFor(seconds(70));
     ASSERT_EQ(Probe(kFirstCaller), absl::OkStatus()) << "after the default timeout";
+    if (load_.peers == 1) ProbeFromAnotherPeer();
     if (load_.peer_is_absent()) {
       for (int node : Callers()) cluster_.Heal(node, kAbsentServer);
       ASSERT_EQ(cluster_.Start(kAbsentServer), absl::OkStatus());
@@ -126,8 +138,9 @@ class LoadRun {
   }
 
  private:
+  // The last one only probes.
   std::vector<int> Callers() const {
-    std::vector<int> nodes(static_cast<size_t>(load_.peers));
+    std::vector<int> nodes(static_cast<size_t>(load_.peers) + 1);
     std::iota(nodes.begin(), nodes.end(), kFirstCaller);
     return nodes;
   }
@@ -141,7 +154,7 @@ class LoadRun {
         *limit /= kScale;
       }
     };
-    return {.nodes = kFirstCaller + load_.peers,
+    return {.nodes = kFirstCaller + load_.peers + 1,
             .seed = seed,
             .clients = Callers(),
             .adjust = scale,
@@ -275,6 +288,32 @@ class LoadRun {
     kGet.Call(cluster_.Peer(kServer, caller).Subroute("healthy"), 0, {}, healthy_.Begin());
     const bool ended = cluster_.RunUntil([&] { return healthy_.open == 0; }, seconds(1));
     return ended ? healthy_.error : absl::InternalError("a healthy call takes over a second");
+  }
+
+  // A peer without sick routes puts a large payload, and its stream has a useful window.
+  void ProbeFromAnotherPeer() {
+    const Subroute to = cluster_.Peer(Callers().back(), kServer).Subroute("healthy");
+    const std::string large((size_t{48} << 20) / kScale, 'x');
+    to.Request(kRawPut, AsBytes(large), {}, healthy_.Begin());
+    EXPECT_TRUE(cluster_.RunUntil([&] { return healthy_.open == 0; }, seconds(5)));
+    EXPECT_EQ(std::exchange(healthy_.error, absl::OkStatus()), absl::OkStatus()) << "a large put";
+    // Thousands of open streams rightly leave each a small window.
+    if (load_.has_streams()) return;
+
+    Stream stream = to.OpenStream(kRawUpload, {}, {.has_input = true}).value();
+    cluster_.RunFor(milliseconds(100));
+    const std::string_view message(large.data(), 1024);
+    const auto accepted = std::make_shared<size_t>(0);
+    for (size_t written = 0; *accepted == written && written < kWindow.bytes;
+         written += message.size()) {
+      stream.Write(AsBytes(message), [=](const absl::Status& status) {
+        if (status.ok()) *accepted += message.size();
+      });
+      cluster_.Drain();
+    }
+    EXPECT_GE(*accepted, kWindow.bytes / 2) << "bytes written without a round trip";
+    stream.Cancel();
+    cluster_.Drain();
   }
 
   const Workload load_;

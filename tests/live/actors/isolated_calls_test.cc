@@ -16,6 +16,7 @@
 #include "tests/live/actors/calling_member.h"
 #include "tests/live/actors/isolated_kinds.h"
 #include "tests/live/own_address.h"
+#include "tests/live/tools_fixture.h"
 #include "tests/paths.h"
 
 namespace grid::live {
@@ -103,6 +104,12 @@ TEST_F(IsolatedCallsTest, AWorkerCallsAndSendsToAnotherMember) {
   EXPECT_TRUE(sent.ok()) << sent.status();
   std::lock_guard lock(heard_->mutex);
   EXPECT_EQ(heard_->texts, (std::vector<std::string>{"test/target", "test/target/1"}));
+}
+
+TEST_F(IsolatedCallsTest, WorkerOfANodeJoinsItsClusterUnlessItHasAClientFunction) {
+  const std::string node = "GRID_TEST_NODE=" + hosts_[0];
+  EXPECT_EQ(RunProgram({"env", node, "GRID_TEST_NO_CLIENT=1", kHost}).out, "OK\n");
+  EXPECT_THAT(RunProgram({"env", node, kHost}).out, ::testing::HasSubstr("system"));
 }
 
 TEST_F(IsolatedCallsTest, WorkersCallAtTheSameTime_UnderNamesOfTheirOwn) {

@@ -1,11 +1,31 @@
 // A host program with the hook at the top of its main. Run by itself it starts an actor in a
 // process of its own, prints that one's pid, and waits for ever.
+//
+// With GRID_TEST_NODE=ADDRESS it is a Node, in which one such actor starts and calls another. With
+// GRID_TEST_NO_CLIENT too, the actors have no client function.
 #include <unistd.h>
 
 #include <cstdio>
+#include <cstdlib>
 
+#include "grid/node.h"
 #include "tests/live/actors/feature_kinds.h"
 #include "tests/live/actors/isolated_world.h"
+
+namespace {
+
+int RunNode(const char* address, grid::Kind workers) {
+  grid::Node node({.local = address, .isolated_actors = true});
+  workers.activation = grid::Activation::OnCall();
+  node.Host(std::move(workers));
+  absl::Status status = node.Start();
+  status.Update(
+      node.To("test/worker/1").CallBlocking(grid::live::kCallName, "test/worker/2").status());
+  std::printf("%s\n", status.ToString().c_str());
+  return node.Stop().ok() ? 0 : 1;
+}
+
+}  // namespace
 
 int main(int argc, char** argv) {
   grid::KindTable kinds = grid::live::IsolatedKinds();
@@ -13,8 +33,11 @@ int main(int argc, char** argv) {
   for (const auto& [path, kind] : features.kinds()) {
     if (!kinds.Add(kind).ok()) return 1;
   }
-  if (const auto code = grid::RunIsolatedActor(argc, argv, kinds, grid::live::IsolatedClientOf))
-    return *code;
+  grid::IsolatedClientFunction client = grid::live::IsolatedClientOf;
+  if (std::getenv("GRID_TEST_NO_CLIENT") != nullptr) client = nullptr;
+  if (const auto code = grid::RunIsolatedActor(argc, argv, kinds, client)) return *code;
+  if (const char* const address = std::getenv("GRID_TEST_NODE"))
+    return RunNode(address, *kinds.Find(*grid::Name::Parse("test/worker/1")));
 
   grid::live::IsolatedWorld world;
   const auto started = world.Start("1");

@@ -36,6 +36,7 @@ inline constexpr MessageType<std::string, int64_t> kRunShell{"run-shell"};
 // To whoever is below the path that is sent.
 inline constexpr MessageType<std::string, std::string> kCallOn{"call-on"};
 inline constexpr MessageType<std::string> kSendOn{"send-on"};
+inline constexpr MessageType<std::string> kCallName{"call-name"};
 
 inline CallPolicy Within(std::chrono::milliseconds deadline) {
   CallPolicy policy;
@@ -87,6 +88,11 @@ class Worker final : public Actor {
       if (!answer.ok()) co_return answer.status();
       co_return answer->value;
     });
+    On(kCallName,
+       [](const std::string& name, ActorContext& context) -> asio::awaitable<absl::Status> {
+         const Recipients to = context.system().To(name);
+         co_return co_await to.Send(kEcho, name);
+       });
     On(kSendOn,
        [](const std::string& path, ActorContext& context) -> asio::awaitable<absl::Status> {
          const Recipients to = Below(path, context);

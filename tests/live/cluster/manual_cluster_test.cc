@@ -139,11 +139,9 @@ absl::Status Subscribe(grid::Node& node, std::atomic<int>& orders) {
 }
 
 absl::Status PublishOrders(grid::Node& node) {
-  const grid::Selector topic = grid::Selector::Under(*grid::Path::Parse("shop/orders"));
-  const grid::Publisher publisher(node.To(topic, grid::Routing::All()));
   absl::Status status;
   for (const char* order : {"apples", "pears"}) {
-    status.Update(publisher.Send(kOrder, order, boost::asio::use_future).get());
+    status.Update(node.Topic("shop/orders").SendBlocking(kOrder, order));
   }
   return status;
 }
@@ -166,8 +164,7 @@ constexpr grid::MessageType<std::vector<std::string>> kLines{"log.lines"};  // o
 
 // Run this coroutine on `io`, which must outlive the node.
 asio::awaitable<absl::Status> PublishLines(grid::Node& node, asio::io_context& io) {
-  const grid::Selector topic = grid::Selector::Under(*grid::Path::Parse("shop/log"));
-  const grid::Publisher publisher(node.To(topic, grid::Routing::All()));
+  const grid::Publisher publisher = node.Topic("shop/log");
   const auto producer = grid::Producer<std::string>::Make(publisher, kLines, {.io = &io});
   if (!producer.ok()) co_return producer.status();
 

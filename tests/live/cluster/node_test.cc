@@ -28,9 +28,9 @@ using ::testing::HasSubstr;
 
 constexpr MessageType<int64_t, int64_t> kAddOne{"node.add"};
 
-class Counter final : public Actor {
+class CountingActor final : public Actor {
  public:
-  Counter() {
+  CountingActor() {
     On(kAddOne, [this](int64_t by, ActorContext&) { return total_ += by; });
   }
 
@@ -58,10 +58,10 @@ class NodeTest : public ::testing::Test {
     return options;
   }
   static void Furnish(Node& node) {
-    node.Host("t/counter", [] { return std::make_unique<Counter>(); });
+    node.Host("t/counter", [] { return std::make_unique<CountingActor>(); });
     node.Host("t/coroutine", Count);
     node.KeepRunning("t/leader", 1,
-                     [](const StartArguments&) { return std::make_unique<Counter>(); });
+                     [](const StartArguments&) { return std::make_unique<CountingActor>(); });
   }
   static absl::StatusOr<Answer<int64_t>> Add(const Node& node, std::string_view name) {
     CallPolicy patient;
@@ -152,7 +152,7 @@ TEST_F(NodeTest, MembersMayStartOneAfterTheOther) {
     Node& node = *nodes.emplace_back(std::make_unique<Node>(Options(i)));
     Furnish(node);
     node.Host(Kind{.path = *Path::Parse("t/idlest"),
-                   .factory = KindFactory([] { return std::make_unique<Counter>(); }),
+                   .factory = KindFactory([] { return std::make_unique<CountingActor>(); }),
                    .placement = Placement::Least("processor"),
                    .activation = Activation::OnCall()});
     const absl::Status started = node.Start();

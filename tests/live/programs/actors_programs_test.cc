@@ -125,6 +125,9 @@ TEST_F(ActorsProgramsTest, StartSaysWhereItRuns_AndThatItRunsAlready) {
   EXPECT_EQ(Gridctl({"ask", "demo/counter/1", "5"}).out, "15\n");
   for (const auto& node : nodes_) EXPECT_THAT(node->err(), Not(HasSubstr("secret")));
 
+  const Result by_load = Gridctl({"start", "demo/echo/2", "--placement", "least(processor)"});
+  EXPECT_EQ(by_load.status, 0) << by_load.err;
+
   const Result nowhere = Gridctl({"start", "demo/nothing/1"});
   EXPECT_EQ(nowhere.status, 1);
   EXPECT_THAT(nowhere.err, OneLineWith("hosts no such kind (not-sent)"));

@@ -13,11 +13,31 @@
 #include <thread>
 #include <vector>
 
+#include "grid/with_timeout.h"
+#include "handlers/stream_handler.h"
 #include "tests/live/default_pair.h"
 #include "tests/live/embedding_kit.h"
 
 namespace grid::live {
 namespace {
+
+TEST(TimedWritesThreads, ShareSocketWrites) {
+  static constexpr int kRows = 10'000;
+  static constexpr StreamHandler<int, NoPayload, int> kScan{HandlerId{9}};
+  const auto scan = [](const int&, decltype(kScan)::HandlerStream& stream,
+                       RequestContext&) -> asio::awaitable<absl::Status> {
+    absl::Status status;
+    for (int row = 0; row < kRows && status.ok(); ++row)
+      status = co_await WithTimeout(std::chrono::seconds(60), stream.Write(row));
+    co_return status;
+  };
+  DefaultPair pair;
+  ASSERT_TRUE(kScan.Register(*pair.server, scan).ok());
+  pair.Connect();
+  auto stream = kScan.Open(pair.peer, 0).value();
+  for (int row = 0; row < kRows; ++row) ASSERT_EQ(stream.ReadBlocking().value(), row);
+  EXPECT_LT(pair.server->Connection(pair.client->local()).Stats().writes, kRows / 10u);
+}
 
 class DirectWritesThreads : public ::testing::Test {
  protected:

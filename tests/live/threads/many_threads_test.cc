@@ -7,6 +7,7 @@
 #include <boost/asio/bind_executor.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/system_executor.hpp>
 #include <future>
 #include <memory>
 #include <mutex>
@@ -153,6 +154,17 @@ TEST_F(ManyThreadsServer, RetriedCallsToOnePeerCompleteOnOneThread) {
   ASSERT_EQ(LoopOf(peer.Connection(name_)), "1");
   EXPECT_EQ(outcome(connection), "response on 0");
   EXPECT_EQ(outcome(PeerGroup::Of(*server_, {member}).value().Any()), "response on 0");
+
+  // This executor runs the completion in place, and so shows that no second thread is involved.
+  std::promise<std::string> loop;
+  std::future<std::string> where = loop.get_future();
+  connection.Request(
+      kEchoHandler.Idempotent(), BytesView(), {},
+      asio::bind_executor(asio::system_executor(),
+                          [this, loop = std::move(loop)](const absl::StatusOr<Buffer>&) mutable {
+                            loop.set_value(LoopHere());
+                          }));
+  EXPECT_EQ(where.get(), "1");
 }
 
 TEST_F(ManyThreadsServer, OnlyTheHandlersOfANewConnectionWaitForTheWatch) {

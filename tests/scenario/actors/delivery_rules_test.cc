@@ -83,6 +83,8 @@ class DeliveryRun {
                                        .members = {0, 1, 2, 3, 4},
                                        .clients = {kClient}};
     options.node.voters = {"node0:9000", "node1:9000", "node2:9000"};
+    // Half of the seeds use a feed, as many topics would.
+    if (seed / kModes % 2 == 0) options.node.actor_limits.max_handles = 0;
     return options;
   }
   KindTable Kinds() {

@@ -26,7 +26,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-constexpr MessageType<int> kWake{"revival.wake"}, kQuit{"revival.quit"};
+constexpr MessageType<int> kWake{"revival.wake"}, kQuit{"revival.quit"}, kThrow{"revival.throw"};
 
 // What the twins report, and how they behave.
 struct TwinRecords {
@@ -40,6 +40,7 @@ class Twin final : public Actor {
  public:
   explicit Twin(TwinRecords& records) : records_(records) {
     On(kWake, [](int, ActorContext&) { return absl::OkStatus(); });
+    On(kThrow, [](int, ActorContext&) -> absl::Status { throw std::runtime_error("broken"); });
     On(kQuit, [](int, ActorContext& context) {
       context.Stop();
       return absl::OkStatus();
@@ -63,11 +64,19 @@ class Twin final : public Actor {
   TwinRecords& records_;
 };
 
-KindTable TwinKinds(TwinRecords& records, const Activation& activation, bool revive = false) {
+// Revival must not depend on a program's rules for its own calls.
+absl::Status RefuseCalls(InterceptedCall& call) {
+  return call.route().action == CallAction::kCall ? absl::PermissionDeniedError("no tenant")
+                                                  : absl::OkStatus();
+}
+
+KindTable TwinKinds(TwinRecords& records, const Activation& activation, bool revive = false,
+                    uint64_t version = 0) {
   KindTable kinds;
   const Kind kind{.path = *Path::Parse("fleet/twin"),
                   .factory = KindFactory([&records] { return std::make_unique<Twin>(records); }),
                   .activation = activation,
+                  .version = version,
                   .revive = revive};
   EXPECT_TRUE(kinds.Add(kind).ok());
   return kinds;
@@ -77,7 +86,10 @@ class Fleet : public TwinRecords {
  public:
   explicit Fleet(int nodes = 3, uint64_t seed = 1, milliseconds idle = milliseconds(0),
                  bool revive = true)
-      : simulation({.nodes = nodes, .seed = seed, .kinds = [this, idle, revive] {
+      : simulation({.nodes = nodes,
+                    .seed = seed,
+                    .node = {.manager = {.server_interceptors = {RefuseCalls}}},
+                    .kinds = [this, idle, revive] {
                       return TwinKinds(*this, Activation::OnCall(idle), revive);
                     }}) {
     AwaitMembers();
@@ -136,7 +148,8 @@ class Fleet : public TwinRecords {
   int added_ = 0;
 };
 
-// Rounds of faults. In each round one host keeps its process, but may be paused or cut off.
+// Rounds of faults. In each round one host keeps its process, but may be paused or cut off. Then every
+// host restarts in turn, while starts may fail.
 class RevivalRun : public Fleet {
  public:
   explicit RevivalRun(uint64_t seed) : Fleet(3 + static_cast<int>(seed % 3), seed) {}
@@ -156,10 +169,23 @@ class RevivalRun : public Fleet {
       AwaitTwins();
       EXPECT_EQ(unwanted_starts, 0);
     }
+    RestartEachHost();
+    AwaitTwins();
+    EXPECT_EQ(unwanted_starts, 0);
   }
   const std::string& story() const { return simulation.story(); }
 
  private:
+  void RestartEachHost() {
+    const int first = AnyNode();
+    for (int i = 0; i < simulation.size(); ++i) {
+      store_fails = !simulation.random().OneIn(4);
+      simulation.Tell(store_fails ? "starts fail" : "starts succeed");
+      simulation.Stop((first + i) % simulation.size());
+      AwaitMembers();
+    }
+    store_fails = false;
+  }
   int AnyNode() {
     return static_cast<int>(simulation.random().Below(static_cast<uint64_t>(simulation.size())));
   }
@@ -222,6 +248,38 @@ TEST(RevivalTest, ActorsThatAreKilledBeforeTheirSessionEndsReturn) {
   fleet.simulation.Crash(2);
   fleet.Await("revivals", [&] { return fleet.starts == 12 + lost; });
   fleet.AwaitTwins();
+}
+
+TEST(RevivalTest, ActorsReturnAfterANewVersion) {
+  Fleet fleet;
+  fleet.Add(12);
+  for (int node = 0; node < 3; ++node) {
+    ASSERT_TRUE(
+        fleet.simulation.parts(node)
+            .AddKinds(TwinKinds(fleet, Activation::OnCall(milliseconds(0)), true, /*version=*/1))
+            .ok());
+  }
+  fleet.simulation.RunFor(seconds(20));
+  fleet.AwaitTwins();
+  EXPECT_EQ(fleet.starts, 24);
+}
+
+TEST(RevivalTest, OnlyExceptionsOfHandlersKeepAnActorDown) {
+  Fleet fleet;
+  fleet.Add(1);
+  const auto fail = [&] {
+    fleet.simulation.actors(0).To("fleet/twin/0").Send(kThrow, 0, [](const absl::Status&) {});
+    fleet.simulation.RunFor(seconds(1));
+  };
+  fleet.store_fails = true;
+  fail();
+  EXPECT_FALSE(fleet.leases["fleet/twin/0"].valid());
+  fleet.simulation.RunFor(seconds(20));
+  fleet.store_fails = false;
+  fleet.AwaitTwins();
+  for (int i = 0; i <= ActorOptions().max_restarts; ++i) fail();
+  fleet.simulation.RunFor(seconds(60));
+  EXPECT_FALSE(fleet.leases["fleet/twin/0"].valid());
 }
 
 TEST(RevivalTest, IdleActorsStayDown) {

@@ -26,7 +26,9 @@ class TopicOutageRun {
   explicit TopicOutageRun(uint64_t seed)
       : simulation_({.nodes = 5,
                      .seed = seed,
-                     .node = {.voters = {"node0:9000", "node1:9000", "node2:9000"}}}) {}
+                     // Even seeds use a feed, as many topics would.
+                     .node = {.actor_limits = {.max_handles = seed % 2 * ActorLimits().max_handles},
+                              .voters = {"node0:9000", "node1:9000", "node2:9000"}}}) {}
 
   void Go() {
     bool subscribed = false;

@@ -55,6 +55,8 @@ class World {
       : simulation({.nodes = 4,
                     .seed = seed,
                     .network = network,
+                    // Even seeds use a feed, as many topics would.
+                    .node = {.actor_limits = {.max_handles = seed % 2 * ActorLimits().max_handles}},
                     .kinds = [this, declared] { return Kinds(declared); },
                     .members = {0, 1, 2},
                     .clients = {kClient}}) {

@@ -34,9 +34,10 @@ class Scripted final : public Actor {
   }
 };
 
-std::vector<uint64_t> UpTo(size_t last) {
+std::vector<uint64_t> UpTo(size_t last, uint64_t except = 0) {
   std::vector<uint64_t> numbers(last);
   std::iota(numbers.begin(), numbers.end(), 1);
+  std::erase(numbers, except);
   return numbers;
 }
 
@@ -49,10 +50,10 @@ class TopicStreamsTest : public TopicsTest {
         {.holding = Holding::kShared}, started.Handler());
     return Await(started).value();
   }
-  // A publisher that has sent the messages 1 to 5, so that its streams are open.
+  // A publisher that has sent the messages 1 to 25, so that its streams are open.
   Publisher Streaming(int node, const CallPolicy& policy = {}) {
     Publisher publisher = Topic(node, policy);
-    for (int i = 0; i < 5; ++i) {
+    for (int i = 0; i < 25; ++i) {
       EXPECT_TRUE(Publish(publisher, "").value().status().ok());
       cluster().RunFor(milliseconds(10));
     }
@@ -84,8 +85,8 @@ TEST_F(TopicStreamsTest, ManyAreInFlight_InOrder_ToLocalAndRemoteSubscribers) {
   Begin(publisher, 2'000);
   EXPECT_THAT(Failed(), ElementsAre());
   EXPECT_LT(cluster().Now() - began, milliseconds(200)) << "one at a time would take 20 s";
-  for (const auto& one : heard) EXPECT_EQ(one->numbers(), UpTo(2'005));
-  EXPECT_EQ(publisher.Stats().reached, 3u * 2'005);
+  for (const auto& one : heard) EXPECT_EQ(one->numbers(), UpTo(2'025));
+  EXPECT_EQ(publisher.Stats().reached, 3u * 2'025);
 }
 
 TEST_F(TopicStreamsTest, MessagesLargerThanAFrameOrTheWindowArrive) {
@@ -96,8 +97,8 @@ TEST_F(TopicStreamsTest, MessagesLargerThanAFrameOrTheWindowArrive) {
     Begin(publisher, 2, std::string(bytes, 'x'));
   EXPECT_THAT(Failed(), ElementsAre());
   for (const auto& one : heard) {
-    ASSERT_EQ(one->numbers(), UpTo(13));
-    EXPECT_EQ(one->texts[10].size(), 1'500'000u);
+    ASSERT_EQ(one->numbers(), UpTo(33));
+    EXPECT_EQ(one->texts[30].size(), 1'500'000u);
   }
 }
 
@@ -106,12 +107,12 @@ TEST_F(TopicStreamsTest, AHandlersErrorFailsOnlyItsMessage_AndNoneRunsTwice) {
   std::vector<uint64_t> numbers;
   SubscribeScript(2, "r/topic/picky", [&](uint64_t number, Reply<NoPayload> reply) {
     numbers.push_back(number);
-    number == 10 || number == 11 ? reply(absl::InternalError("no")) : reply(NoPayload());
+    number == 30 || number == 31 ? reply(absl::InternalError("no")) : reply(NoPayload());
   });
   const Publisher publisher = Streaming(0);
   Begin(publisher, 14);
-  EXPECT_THAT(Failed(), ElementsAre(10, 11));
-  EXPECT_EQ(numbers, UpTo(19));
+  EXPECT_THAT(Failed(), ElementsAre(30, 31));
+  EXPECT_EQ(numbers, UpTo(39));
 }
 
 TEST_F(TopicStreamsTest, AMessageThatHangsFailsAtItsDeadline_AndTheNextOnesGoOn) {
@@ -120,12 +121,12 @@ TEST_F(TopicStreamsTest, AMessageThatHangsFailsAtItsDeadline_AndTheNextOnesGoOn)
   std::vector<Reply<NoPayload>> kept;
   SubscribeScript(2, "r/topic/hangs", [&](uint64_t number, Reply<NoPayload> reply) {
     numbers.push_back(number);
-    number == 7 ? void(kept.push_back(std::move(reply))) : reply(NoPayload());
+    number == 27 ? void(kept.push_back(std::move(reply))) : reply(NoPayload());
   });
   const Publisher publisher = Streaming(0, {.deadline = seconds(2)});
   Begin(publisher, 5);
-  EXPECT_THAT(Failed(), ElementsAre(7));
-  EXPECT_EQ(numbers, UpTo(10));
+  EXPECT_THAT(Failed(), ElementsAre(27));
+  EXPECT_EQ(numbers, UpTo(30));
 }
 
 TEST_F(TopicStreamsTest, ACancelledMessageIsSkipped) {
@@ -134,7 +135,7 @@ TEST_F(TopicStreamsTest, ACancelledMessageIsSkipped) {
   std::vector<Reply<NoPayload>> kept;
   SubscribeScript(2, "r/topic/busy", [&](uint64_t number, Reply<NoPayload> reply) {
     numbers.push_back(number);
-    number == 6 ? void(kept.push_back(std::move(reply))) : reply(NoPayload());
+    number == 26 ? void(kept.push_back(std::move(reply))) : reply(NoPayload());
   });
   const Publisher publisher = Streaming(0);
   asio::cancellation_signal cancel;
@@ -147,8 +148,8 @@ TEST_F(TopicStreamsTest, ACancelledMessageIsSkipped) {
   cancel.emit(asio::cancellation_type::terminal);
   cluster().RunFor(milliseconds(20));
   kept.at(0)(NoPayload());
-  EXPECT_THAT(Failed(), ElementsAre(7));
-  EXPECT_THAT(numbers, ElementsAre(1, 2, 3, 4, 5, 6, 8));
+  EXPECT_THAT(Failed(), ElementsAre(27));
+  EXPECT_EQ(numbers, UpTo(28, /*except=*/27));
 }
 
 TEST_F(TopicStreamsTest, ABurstDoesNotOverflowASmallMailbox_AtAnyLevel) {
@@ -162,7 +163,7 @@ TEST_F(TopicStreamsTest, ABurstDoesNotOverflowASmallMailbox_AtAnyLevel) {
     Begin(publisher, 500);
     EXPECT_THAT(Failed(), ElementsAre());
     cluster().RunFor(milliseconds(10));
-    EXPECT_EQ(heard->numbers(), UpTo(505)) << AcknowledgementName(level);
+    EXPECT_EQ(heard->numbers(), UpTo(525)) << AcknowledgementName(level);
   }
 }
 
@@ -170,7 +171,7 @@ TEST_F(TopicStreamsTest, MessagesThatWaitInAMailbox_OutliveTheirStream) {
   Make();
   testing::Probe<absl::StatusOr<Mailbox>> opened("OpenMailbox");
   At(2).OpenMailbox(N("r/topic/unread"),
-                    {.mailbox = {.capacity = 20, .overflow = Overflow::kWaitForCredit},
+                    {.mailbox = {.capacity = 40, .overflow = Overflow::kWaitForCredit},
                      .holding = Holding::kShared},
                     opened.Handler());
   Mailbox mailbox = Await(opened).value();
@@ -179,8 +180,8 @@ TEST_F(TopicStreamsTest, MessagesThatWaitInAMailbox_OutliveTheirStream) {
   Begin(publisher, 16);
   cluster().RunFor(seconds(1));
   cluster().Sever(0, 2);
-  EXPECT_THAT(Failed(), ElementsAre(21));
-  for (uint64_t number = 1; number <= 20; ++number) {
+  EXPECT_THAT(Failed(), ElementsAre(41));
+  for (uint64_t number = 1; number <= 40; ++number) {
     testing::Probe<absl::StatusOr<Letter>> received("Receive");
     mailbox.Receive(received.Handler());
     ASSERT_EQ(Await(received).value().sender->publication->sequence, number);
@@ -192,7 +193,7 @@ TEST_F(TopicStreamsTest, AStuckSubscriber_DoesNotKeepAStreamThatHasToEnd) {
   Make();
   std::vector<Reply<NoPayload>> kept;
   SubscribeScript(2, "r/topic/stuck", [&](uint64_t number, Reply<NoPayload> reply) {
-    number > 5 ? void(kept.push_back(std::move(reply))) : reply(NoPayload());
+    number > 25 ? void(kept.push_back(std::move(reply))) : reply(NoPayload());
   });
   const Publisher publisher = Streaming(0);
   Begin(publisher, 1);
@@ -204,7 +205,7 @@ TEST_F(TopicStreamsTest, AStuckSubscriber_DoesNotKeepAStreamThatHasToEnd) {
   cluster().RunFor(milliseconds(10));
   Begin(publisher, 1);
   cluster().RunFor(seconds(3));
-  EXPECT_THAT(heard->numbers(), ElementsAre(7));
+  EXPECT_THAT(heard->numbers(), ElementsAre(27));
   TearDown();
   cluster().Kill(2);  // the kept reply, with the buffer of its message, outlives this node
   cluster_.reset();
@@ -216,7 +217,7 @@ TEST_F(TopicStreamsTest, ASubscriberThatRegistersAgain_MissesNothing_AndKeepsIts
   std::vector<Reply<NoPayload>> kept;
   SubscribeScript(2, "r/topic/busy", [&](uint64_t number, Reply<NoPayload> reply) {
     numbers.push_back(number);
-    number == 6 ? void(kept.push_back(std::move(reply))) : reply(NoPayload());
+    number == 26 ? void(kept.push_back(std::move(reply))) : reply(NoPayload());
   });
   const Publisher publisher = Streaming(0, {.deadline = seconds(120)});
   Begin(publisher, 20);
@@ -230,7 +231,7 @@ TEST_F(TopicStreamsTest, ASubscriberThatRegistersAgain_MissesNothing_AndKeepsIts
   cluster().RunFor(milliseconds(10));
   kept.at(0)(NoPayload());
   EXPECT_THAT(Failed(), ElementsAre());
-  EXPECT_EQ(numbers, UpTo(45));
+  EXPECT_EQ(numbers, UpTo(65));
 }
 
 TEST_F(TopicStreamsTest, SubscribersComeAndGo_WithoutAFailure) {
@@ -247,10 +248,10 @@ TEST_F(TopicStreamsTest, SubscribersComeAndGo_WithoutAFailure) {
   cluster().RunFor(milliseconds(10));
   Begin(publisher, 100);
   EXPECT_THAT(Failed(), ElementsAre());
-  EXPECT_EQ(stays->numbers(), UpTo(200));
+  EXPECT_EQ(stays->numbers(), UpTo(220));
   EXPECT_EQ(goes->numbers(), UpTo(goes->numbers().size()));
   ASSERT_EQ(comes->numbers().size(), 100u);
-  EXPECT_EQ(comes->numbers().front(), 101u);
+  EXPECT_EQ(comes->numbers().front(), 121u);
 }
 
 TEST_F(TopicStreamsTest, AnIdleStreamIsClosed_AndOpenedAgain) {
@@ -264,14 +265,14 @@ TEST_F(TopicStreamsTest, AnIdleStreamIsClosed_AndOpenedAgain) {
   Begin(publisher, 100);
   EXPECT_THAT(Failed(), ElementsAre());
   EXPECT_EQ(streams(), with_topic);
-  EXPECT_EQ(heard[2]->numbers(), UpTo(105));
+  EXPECT_EQ(heard[2]->numbers(), UpTo(125));
 }
 
 TEST_F(TopicStreamsTest, SendHasNoReport_ButSaysIfASubscriberHasFailed) {
   Make();
   SubscribeAll();
   SubscribeScript(2, "r/topic/picky", [](uint64_t number, Reply<NoPayload> reply) {
-    number == 7 ? reply(absl::DataLossError("no")) : reply(NoPayload());
+    number == 27 ? reply(absl::DataLossError("no")) : reply(NoPayload());
   });
   const Publisher publisher = Streaming(0);
   for (const absl::StatusCode code :
@@ -300,9 +301,9 @@ TEST_F(TopicStreamsTest, ServerInterceptorsSeeEachMessageOfAStream) {
   seen = 0;
   Begin(publisher, 3);
   publisher.Publish(kItems, {1}, reports_.emplace_back("refused").Handler());
-  EXPECT_THAT(Failed(), ElementsAre(9));
+  EXPECT_THAT(Failed(), ElementsAre(29));
   EXPECT_EQ(seen, 4);
-  EXPECT_EQ(heard->numbers(), UpTo(8));
+  EXPECT_EQ(heard->numbers(), UpTo(28));
   TearDown();
   cluster_.reset();
 }
@@ -344,8 +345,8 @@ TEST_F(TopicStreamsTest, ClientInterceptorsAddMetadataToAStream_RefuseMessages_A
     EXPECT_EQ(DeliveryOf(report.failed[0].status), Delivery::kNotSent);
     EXPECT_THAT(Failed(), ::testing::IsEmpty());
   }
-  EXPECT_EQ(a->numbers(), UpTo(12));
-  EXPECT_THAT(b->numbers(), ElementsAre(1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 12));
+  EXPECT_EQ(a->numbers(), UpTo(32));
+  EXPECT_EQ(b->numbers(), UpTo(32, /*except=*/29));
   EXPECT_EQ(marked, 13);
   EXPECT_EQ(outcomes, (std::map<std::string, int>{{"error", 1}, {"ok", 13}}));
   TearDown();

@@ -468,7 +468,9 @@ TEST_F(TypedTest, StreamMessageThatCantBeDecoded_IsAnErrorOfRead) {
   ASSERT_TRUE(stream.ok());
   std::vector<StatReply> replies;
   const absl::Status status = Exchange(*stream, {1}, &replies);
-  EXPECT_EQ(status.message(), "message: the value has the wrong type");
+  EXPECT_EQ(status.message(),
+            "message: the value has the wrong type; both ends need the same type, with the same "
+            "MSGPACK_DEFINE macro");
   EXPECT_TRUE(IsRemote(status)) << "the handler has returned what Read gave it";
 }
 

@@ -58,6 +58,28 @@ TEST_F(AwaitedStreamTest, ReadEndsAtItsTimeoutAndTheStreamStaysOpen) {
   EXPECT_EQ(Read(stream), "CANCELLED");
 }
 
+TEST_F(AwaitedStreamTest, GreatestDurationSetsNoLimit) {
+  EXPECT_EQ(RunTimed(cluster(), Duration::max(), grid::Sleep(seconds(30))), absl::OkStatus());
+}
+
+TEST_F(AwaitedStreamTest, CancellationAtAnyStepThrowsOnlyInsideTheCoroutine) {
+  for (int steps = 1; steps < 8; ++steps) {
+    asio::cancellation_signal signal;
+    bool ended = false;
+    asio::co_spawn(
+        cluster().io(), WithTimeout(hours(1), WithTimeout(hours(1), grid::Sleep(hours(2)))),
+        asio::bind_cancellation_slot(
+            signal.slot(), [&](const std::exception_ptr& thrown, const absl::Status& status) {
+              ended = thrown != nullptr || absl::IsCancelled(status);
+            }));
+    cluster().io().restart();
+    for (int i = 0; i < steps; ++i) cluster().io().poll_one();
+    signal.emit(asio::cancellation_type::terminal);
+    EXPECT_NO_THROW(cluster().Drain());
+    EXPECT_TRUE(ended) << steps;
+  }
+}
+
 // All delays are whole microseconds, so one of these timeouts expires as the message arrives.
 TEST_F(AwaitedStreamTest, MessageThatArrivesWithTheTimeoutIsKept) {
   Stream stream = Open();

@@ -389,7 +389,8 @@ TEST_F(ChangingClusterTest, WithAllWatchesTakenByCaches_SupervisorsFailOver_AndM
     for (const int node : {(lost + 1) % 3, (lost + 2) % 3}) {
       while (handles[node].size() <= ActorLimits().max_handles) {
         const Path room = *Path::Parse(absl::StrCat("r/room/", handles[node].size()));
-        handles[node].push_back(cluster_->actors(node).To(Selector::Under(room), Routing::All()));
+        handles[node].push_back(cluster_->actors(node).To(
+            Selector::Under(room).Where("fits", "no feed"), Routing::All()));
       }
       for (int use = 0; use < 2; ++use) {
         for (const Recipients& to : handles[node])

@@ -64,6 +64,15 @@ TEST_P(DrainTest, WithNothingToDo_ItIsOverAtOnce) {
   EXPECT_LE(Took(), seconds(2));
 }
 
+TEST_P(DrainTest, AtItsLimitItNamesTheRunningHandlers) {
+  ReplyProbe hung("hung");
+  cluster().Peer(0, 1).Request(kHang, {}, {}, hung.Handler());
+  cluster().RunFor(milliseconds(10));
+  Drain(seconds(5));
+  ASSERT_TRUE(cluster().RunUntil([&] { return stopped_ > 0 && hung.done(); }, seconds(10)));
+  EXPECT_EQ(cluster().log(1).Count("it has waited for handler 101 (1 call)"), 1u);
+}
+
 TEST_P(DrainTest, WhatRunsFinishes_AndIsTold) {
   ReplyProbe slow("slow"), told("told");
   cluster().Peer(0, 1).Request(kSleep, AsBytes("3000"), {}, slow.Handler());

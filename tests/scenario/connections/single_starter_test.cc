@@ -41,6 +41,7 @@ class SingleStarterTest : public ScenarioTest {
     if (what == "refuse") return reply(absl::NotFoundError("nothing here"));
     if (what == "throw") throw std::runtime_error("not today");
     if (what == "drop") return;
+    if (what == "ok") return reply(absl::OkStatus());
     waiting_[what] = std::move(reply);
     contexts_[what] = &context;
     if (what == "until cancelled") ReplyWhenCancelled(what);
@@ -67,6 +68,7 @@ class SingleStarterTest : public ScenarioTest {
 
 TEST_F(SingleStarterTest, AnswersAtOnce_AlsoWithAnError) {
   EXPECT_EQ(grid::Text(Ask("at once")), "done");
+  EXPECT_EQ(Ask("ok").status(), absl::OkStatus());
   EXPECT_EQ(Ask("refuse").status().message(), "nothing here");
   ExpectIdle();
 }

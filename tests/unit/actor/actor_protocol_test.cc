@@ -155,8 +155,10 @@ TEST(ActorProtocolTest, HeadersOfOtherReleasesAreRead) {
   const std::string target = "\x93\xa5r/k/a\x07\xa4more";
   DeliverHeader header;
   const std::string longer =
-      "\x9b\x91" + target + "\x01\xc3\x02\x03\x04\xa5r/k/b\x90\x95\x09\x01\x02\xc3\xa1x\xc3\xa3new";
+      "\x9c\x91" + target +
+      "\x01\xc3\x02\x03\x04\xa5r/k/b\x90\x95\x09\x01\x02\xc3\xa1x\xc3\xc3\xa3new";
   ASSERT_TRUE(ReadHeader(AsBytes(longer), 1, header).ok());
+  EXPECT_TRUE(header.for_all);
   ASSERT_EQ(header.targets.size(), 1u);
   EXPECT_EQ(header.targets[0].name, "r/k/a");
   EXPECT_EQ(header.targets[0].epoch, 7u);

@@ -257,7 +257,7 @@ TEST_F(LocationTest, TheOnlyOneIsStillTried) {
 TEST_F(LocationTest, BeyondMaxHandlesEachUseAsks) {
   Open({.max_handles = 1});
   const Registration held = Register("a", "r/k/1");
-  const Recipients watching = To(Under("r/k")), asking = To(Under("r"));
+  const Recipients watching = To(Filtered("r/k")), asking = To(Filtered("r"));
   Warm(watching);
   post_->script = AnswerOne();
   const uint64_t resolved = counters().resolved;
@@ -270,7 +270,7 @@ TEST_F(LocationTest, BeyondMaxHandlesEachUseAsks) {
 TEST_F(LocationTest, WithoutAWatchWhoFailedLeavesAsWell) {
   Open({.max_handles = 0});
   const auto held = RegisterRing(3);
-  const Recipients to = To(Under("r/k"));
+  const Recipients to = To(Filtered("r/k"));
   post_->script = [&](const FakeCarrier::Sent& sent) -> LetterOutcome {
     if (sent.target.member == "m1") return Unreachable();
     return Number(1);

@@ -221,6 +221,10 @@ class RecipientsTest : public ::testing::Test {
   }
 
   static Selector Under(std::string_view path) { return Selector::Under(*Path::Parse(path)); }
+  // The same targets, but no feed can serve it.
+  static Selector Filtered(std::string_view path) {
+    return Under(path).Except({*Name::Parse("r/k/none")});
+  }
   static CallPolicy P(const char* text) { return *CallPolicy::Parse(text); }
   Recipients To(Selector selector, Routing routing = Routing::RoundRobin(),
                 CallPolicy policy = CallPolicy()) {

@@ -228,7 +228,7 @@ TEST_F(WaitingCallsTest, BeyondMaxWaitingCalls_RefusedByName) {
 // A selector beyond max_handles has no watch: the directory is asked now and then.
 TEST_F(WaitingCallsTest, WithoutAWatch_TheDirectoryIsAskedNowAndThen) {
   Open({.max_handles = 0});
-  const Recipients to = Widowed({}, Under("r/k"));
+  const Recipients to = Widowed({}, Filtered("r/k"));
   const uint64_t resolved = counters().resolved;
   auto calls = CallMany(to, 1);
   RunFor(milliseconds(3500));

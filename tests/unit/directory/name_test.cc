@@ -35,7 +35,8 @@ TEST(NameTest, HasSegments) {
 
 TEST(NameTest, RefusalsGiveThePosition) {
   EXPECT_EQ(Refusal("a/b*/c"),
-            "name \"a/b*/c\": at byte 3: only A-Z a-z 0-9 . _ - may be in a segment");
+            "name \"a/b*/c\": at byte 3: only A-Z a-z 0-9 . _ - may be in a segment; SegmentOf "
+            "encodes other text");
   EXPECT_EQ(Refusal(""), "name \"\": at byte 0: a segment is empty");
   EXPECT_EQ(Refusal("/a/b/c"), "name \"/a/b/c\": at byte 0: a segment is empty");
   EXPECT_EQ(Refusal("a//b/c"), "name \"a//b/c\": at byte 2: a segment is empty");
@@ -43,9 +44,11 @@ TEST(NameTest, RefusalsGiveThePosition) {
   EXPECT_EQ(Refusal("a/./c"), "name \"a/./c\": at byte 2: \".\" is not a valid segment");
   EXPECT_EQ(Refusal("a/b/.."), "name \"a/b/..\": at byte 4: \"..\" is not a valid segment");
   EXPECT_EQ(Refusal("a/b"),
-            "name \"a/b\": at byte 3: the text ends, but a name is realm/kind/key or longer");
+            "name \"a/b\": at byte 3: the text ends, but a name is realm/kind/key or longer; "
+            "Selector::Under addresses a shorter path");
   EXPECT_EQ(Refusal(std::string_view("a/b\0/c", 6)),
-            "name \"a/b\\x00/c\": at byte 3: only A-Z a-z 0-9 . _ - may be in a segment");
+            "name \"a/b\\x00/c\": at byte 3: only A-Z a-z 0-9 . _ - may be in a segment; SegmentOf "
+            "encodes other text");
   EXPECT_NE(Refusal("a/b\xc3\xa4/c").find("at byte 3"), std::string::npos);
 }
 

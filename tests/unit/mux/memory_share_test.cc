@@ -78,7 +78,10 @@ TEST_F(MemoryShareTest, BusyWindowsShareTheirGrowthAndReturnItWhenTheBudgetIsUse
   for (const ReceiveWindow& window : windows) {
     EXPECT_NEAR(static_cast<double>(window.growth()), 8 * kMi, 64 * kKi);
   }
+  // Healthy routes are still admitted at the budget, so their streams still get useful windows.
   const Buffer all = pool_->Take(128 * kMi);
+  EXPECT_EQ(Open().size().bytes, 128 * kKi);
+  const Buffer overdraft = pool_->Take(64 * kMi);
   KeepBusy(windows, 1);
   EXPECT_EQ(totals_.growth_bytes, 0u);
   EXPECT_EQ(Open().size().bytes, 4 * kKi);
@@ -119,7 +122,7 @@ TEST_F(MemoryShareTest, BurstBeyondTheLimitHoldsOnlyItsOwnConnection) {
 
 TEST_F(MemoryShareTest, RequestsOfAnotherPeerLeaveAUsefulBacklog) {
   pool_->Charge(120 * kMi);
-  EXPECT_EQ(share_.BacklogLimit(), 16 * kMi);
+  EXPECT_EQ(share_.BacklogLimit(), 18 * kMi);
   pool_->Charge(-static_cast<ptrdiff_t>(120 * kMi));
 }
 

@@ -332,7 +332,8 @@ TEST_F(SessionMetaPair, LargeRequestForAnUnknownHandler_IsRefusedAtItsFirstFragm
                              &probe, now_)
                   .ok());
   Pump();
-  EXPECT_EQ(probe.status.message(), "Invalid Handler for type: 999");
+  EXPECT_EQ(probe.status.message(),
+            "Invalid Handler for type: 999; check the peer's call of Register");
   EXPECT_EQ(DeliveryOf(probe.status), Delivery::kRejected);
   EXPECT_TRUE(a_.session.Idle());
   EXPECT_TRUE(b_.session.Idle());

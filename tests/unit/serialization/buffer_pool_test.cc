@@ -27,6 +27,23 @@ TEST(BufferPool, CapacityIsThePowerOfTwoAbove) {
   }
 }
 
+TEST(BufferPool, BacklogOfLargeBlocksCountsNearItsSize) {
+  constexpr size_t kSize = (size_t{4} << 20) + 100, kBlocks = 50;
+  const auto pool = BufferPool::Create({.budget_bytes = size_t{256} << 20});
+  std::vector<Buffer> backlog(kBlocks);
+  for (Buffer& block : backlog) block = pool->Take(kSize);
+  EXPECT_LT(pool->InUse(), kBlocks * kSize * 11 / 10);
+
+  // A shortened block is reused, also for a larger size of its class.
+  const uint8_t* const where = backlog.back().data();
+  backlog.pop_back();
+  backlog.push_back(pool->Take(size_t{7} << 20));
+  EXPECT_EQ(backlog.back().data(), where);
+  EXPECT_EQ(backlog.back().capacity(), size_t{7} << 20);
+  backlog.clear();
+  EXPECT_EQ(pool->InUse(), 0u);
+}
+
 TEST(BufferPool, CopyTellsNilFromEmpty) {
   const auto pool = BufferPool::Create();
   EXPECT_TRUE(pool->Copy(BytesView()).is_nil());

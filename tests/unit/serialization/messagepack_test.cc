@@ -176,7 +176,9 @@ TEST(MessagePack, ConversionByHand_IsUsed) {
   Buffer out;
   ASSERT_TRUE(Encode(warm, out).ok());
   EXPECT_NEAR(Decoded<outside::Celsius>(out)->degrees, 20, 1e-9);
-  EXPECT_EQ(DecodeFailure<outside::Celsius>("01"), "the value has the wrong type");
+  EXPECT_EQ(DecodeFailure<outside::Celsius>("01"),
+            "the value has the wrong type; both ends need the same type, with the same "
+            "MSGPACK_DEFINE macro");
   EXPECT_EQ(DecodeFailure<outside::Celsius>("80").substr(0, 21), "the value was refused");
 }
 
@@ -431,7 +433,9 @@ TEST(TypedPayloads, EveryRecordedOne_IsReproduced) {
 
 TEST(Json, WhatIsNoJson_IsRefused) {
   EXPECT_NE(DecodeFailure<Json>("c4037b2261").find("the value was refused"), std::string::npos);
-  EXPECT_EQ(DecodeFailure<Json>("80"), "the value has the wrong type");
+  EXPECT_EQ(DecodeFailure<Json>("80"),
+            "the value has the wrong type; both ends need the same type, with the same "
+            "MSGPACK_DEFINE macro");
 }
 
 }  // namespace

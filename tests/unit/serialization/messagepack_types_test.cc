@@ -119,8 +119,13 @@ TEST(Integers, AreReadFromWholeFloats) {
   EXPECT_EQ(Read<uint64_t>("cb43e0000000000000"), uint64_t{1} << 63);
   EXPECT_EQ(ReadError<int64_t>("cb43e0000000000000"), "the value is out of range");
   EXPECT_EQ(ReadError<uint8_t>("cbc000000000000000"), "the value is out of range");
-  EXPECT_EQ(ReadError<int>("cb3ff8000000000000"), "the value has the wrong type");
-  EXPECT_EQ(ReadError<int>("cb7ff8000000000000"), "the value has the wrong type") << "not a number";
+  EXPECT_EQ(ReadError<int>("cb3ff8000000000000"),
+            "the value has the wrong type; both ends need the same type, with the same "
+            "MSGPACK_DEFINE macro");
+  EXPECT_EQ(ReadError<int>("cb7ff8000000000000"),
+            "the value has the wrong type; both ends need the same type, with the same "
+            "MSGPACK_DEFINE macro")
+      << "not a number";
   EXPECT_EQ(ReadError<int>("cb3f"), "the value is truncated");
 }
 
@@ -197,7 +202,9 @@ TEST(Times, TheFirstAndTheLast_ComeBack) {
 TEST(Times, InAUnitThatIsTooShort_AreRefused) {
   EXPECT_EQ(ReadError<system_clock::time_point>(HexOf(sys_seconds(seconds(int64_t{1} << 34)))),
             "the value is out of range");
-  EXPECT_EQ(ReadError<system_clock::time_point>("01"), "the value has the wrong type");
+  EXPECT_EQ(ReadError<system_clock::time_point>("01"),
+            "the value has the wrong type; both ends need the same type, with the same "
+            "MSGPACK_DEFINE macro");
 }
 
 TEST(Times, OfGo_AreRead) {

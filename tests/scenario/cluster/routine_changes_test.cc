@@ -1,0 +1,222 @@
+// Views, owners and waiting messages while members crash and join.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/kind_factory.h"
+#include "grid/membership/member_group.h"
+#include "grid/testing/seeds.h"
+#include "grid/testing/simulation.h"
+#include "handlers/single_handler.h"
+#include "tests/scenario/run_timed.h"
+
+namespace grid::routine_changes {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+
+// Stored data depends on these values, so no release may change them.
+TEST(OwnersTest, OrderIsPinnedAndIndependentOfTheList) {
+  testing::Cluster cluster({.nodes = 1});
+  ASSERT_TRUE(cluster.StartAll());
+  std::vector<std::string> hosts = {"10.0.0.1:7420", "10.0.0.2:7420", "10.0.0.3:7420",
+                                    "http://10.0.0.4:7420/", "http://10.0.0.5:7420"};
+  do {
+    const PeerGroup group = PeerGroup::Of(cluster.manager(0), hosts).value();
+    const auto owners = [&](std::string_view key, size_t n) {
+      std::string digits;
+      for (const std::string& host : group.Owners(key, n)) digits += host[host.rfind(':') - 1];
+      return digits;
+    };
+    ASSERT_EQ(absl::StrCat(owners("", 9), " ", owners("user/4711", 5), " ", owners("user/4711", 2),
+                           " ", owners(std::string(600, 'k'), 3), owners("a", 0)),
+              "14352 45231 45 541");
+  } while (std::next_permutation(hosts.begin(), hosts.end()));
+}
+
+TEST(MemberQuorumTest, WarnsOnceAboutAMinorityOfTheConfiguredMembers) {
+  static constexpr SingleHandler<int, int> kWrite{HandlerId{20}};
+  testing::Simulation simulation(
+      {.nodes = 3, .setup = [](int, Manager& manager) {
+         EXPECT_TRUE(
+             kWrite.Register(manager, [](int value) { return value; }, {.run_on = RunOn::kIoThread})
+                 .ok());
+       }});
+  testing::Cluster& cluster = simulation.cluster();
+  const PeerGroup group = internal::MemberGroupOf(cluster.manager(0), simulation.members(0),
+                                                  nullptr, std::make_shared<std::atomic<size_t>>(3))
+                              .value();
+  const auto warnings_after = [&](const PeerGroup& to, const QuorumOptions& quorum) {
+    EXPECT_TRUE(RunTimed(cluster, seconds(5), to.Quorum(kWrite, 1, quorum)).ok());
+    return cluster.log(0).Count("configured members");
+  };
+  simulation.RunFor(seconds(10));
+  simulation.Stop(2);
+  EXPECT_EQ(warnings_after(group, {}), 0u);
+  simulation.Stop(1);
+  ASSERT_TRUE(simulation.RunUntil([&] { return group.Peers().size() == 1; }, seconds(60)));
+  EXPECT_EQ(warnings_after(group, {.count = 1}), 0u);
+  EXPECT_EQ(warnings_after(group.View(group.Peers()).value(), {}), 0u);
+  EXPECT_EQ(warnings_after(group, {}), 1u);
+  EXPECT_EQ(warnings_after(group, {}), 1u);
+}
+
+TEST(KeepAliveTest, ServerWarnsAboutASilentClientButNotAboutOneThatExits) {
+  testing::Cluster cluster({.nodes = 3, .clients = {1, 2}});
+  ASSERT_TRUE(cluster.StartAll());
+  const auto warnings = [&](int node) {
+    std::string text;
+    for (const auto& line : cluster.log(node).lines()) {
+      if (line.level >= LogLevel::kWarning) text += line.text;
+    }
+    return text;
+  };
+  cluster.Kill(2);
+  cluster.RunFor(seconds(60));
+  EXPECT_EQ(warnings(0), "");
+  cluster.Partition(0, 1);
+  cluster.RunFor(seconds(60));
+  EXPECT_THAT(warnings(0), ::testing::HasSubstr(cluster.name(1)));
+  EXPECT_THAT(warnings(1), ::testing::HasSubstr("lost the connection to " + cluster.name(0)));
+}
+
+TEST(NewcomerTest, SeesOwnIncarnationsAndNoDeadMember) {
+  for (const uint64_t seed : testing::Seeds(10)) {
+    SCOPED_TRACE(seed);
+    testing::Simulation simulation(
+        {.nodes = 6,
+         .seed = seed,
+         .node = {.voters = {"node0:9000", "node1:9000", "node2:9000"}, .allow_join = {"*"}},
+         .members = {0, 1, 2, 3, 4},
+         .clients = seed % 2 == 0 ? std::vector{5} : std::vector<int>()});
+    simulation.RunFor(seconds(10));
+    const std::string dead = simulation.cluster().name(4);
+    simulation.Crash(4);
+    ASSERT_TRUE(simulation.RunUntil(
+        [&] { return simulation.members(0).View()->Find(dead)->state == MemberState::kDown; },
+        seconds(30)));
+    simulation.RunFor(seconds(1));
+    if (seed % 2 == 1) simulation.SetJoin(5, 0);
+    simulation.Start(5);
+    const PeerGroup group =
+        MemberGroup(simulation.cluster().manager(5), simulation.members(5)).value();
+    const auto differs = [&] {
+      const auto view = simulation.members(5).View();
+      for (int node = 0; node < 4; ++node) {
+        const auto its = simulation.members(node).View();
+        const Member *own = its->Find(simulation.cluster().name(node)),
+                     *seen = view->Find(own->name);
+        if (seen != nullptr &&
+            (seen->incarnation != own->incarnation || seen->attributes != own->attributes))
+          return true;
+      }
+      return false;
+    };
+    EXPECT_FALSE(simulation.RunUntil(differs, seconds(3)));
+    EXPECT_THAT(group.Peers(), ::testing::Not(::testing::Contains(dead)));
+    EXPECT_EQ(group.Peers().size(), 4 + seed % 2);
+  }
+}
+
+constexpr MessageType<std::pair<int, std::string>> kBlock{"changes.block"};
+
+struct Store final : Actor {
+  Store() {
+    On(kBlock, [this](const std::pair<int, std::string>& block, ActorContext&) {
+      return std::exchange(last, block.first) < block.first ? absl::OkStatus()
+                                                            : absl::InternalError("out of order");
+    });
+  }
+  int last = -1;
+};
+
+TEST(WaitingMessagesTest, ArriveAfterAFailoverAlthoughTheyExceedTheConnectionsLimit) {
+  int starts = 0, pending = 0, number = 0;
+  absl::Status error;
+  testing::SimulationOptions options{.nodes = 4, .clients = {3}};
+  options.node.manager.limits.max_output_bytes = 1 << 20;
+  // Node 2 hosts the actors, and node 1 after its restart.
+  options.kinds = [&] {
+    KindTable kinds;
+    const Kind kind{.path = *Path::Parse("app/store"),
+                    .factory = KindFactory([] { return std::make_unique<Store>(); }),
+                    .activation = Activation::OnCall()};
+    if (const int start = starts++; start == 2 || start == 4) kinds.Add(kind).IgnoreError();
+    return kinds;
+  };
+  testing::Simulation simulation(options);
+  const auto send = [&](int each, size_t bytes) {
+    error = absl::OkStatus();
+    for (int i = 0; i < 40 * each; ++i, ++pending) {
+      simulation.actors(3)
+          .To(absl::StrCat("app/store/", i % 40))
+          .Send(kBlock, std::pair(number++, std::string(bytes, 'x')),
+                [&](const absl::Status& status) {
+                  --pending;
+                  error.Update(status);
+                });
+    }
+    EXPECT_TRUE(simulation.RunUntil([&] { return pending == 0; }, seconds(90)));
+    return error;
+  };
+  ASSERT_EQ(send(1, 1), absl::OkStatus());
+  simulation.Stop(1);
+  simulation.Start(1);
+  simulation.RunFor(seconds(20));
+  simulation.Crash(2);
+  simulation.RunFor(seconds(1));
+  EXPECT_EQ(send(10, 20'000), absl::OkStatus());
+  EXPECT_TRUE(absl::IsResourceExhausted(send(10, 20'000))) << "a burst without an outage";
+}
+
+TEST(ActivationTest, RegistrationsThatAwaitANewLeaderShareTheirPolling) {
+  constexpr size_t kNames = 300;
+  testing::Simulation simulation({.nodes = 3});
+  simulation.RunFor(seconds(20));
+  const int leader = simulation.Leaders().at(0);
+  simulation.Crash(leader);
+  Directory& directory = simulation.directory((leader + 1) % 3);
+  std::vector<Registration> held;
+  for (size_t i = 0; i < kNames; ++i) {
+    directory.Register(
+        *Name::Parse(absl::StrCat("app/store/", i)), Holding::kExclusive, {}, seconds(60),
+        [&](absl::StatusOr<Registration> one) { held.push_back(std::move(one).value()); });
+  }
+  ASSERT_TRUE(simulation.RunUntil([&] { return !held.empty(); }, seconds(40)));
+  EXPECT_TRUE(simulation.RunUntil([&] { return held.size() == kNames; }, seconds(2)));
+  EXPECT_LT(directory.Stats().retries, 4 * kNames);
+}
+
+TEST(ActivationTest, NeedsOneLookup) {
+  testing::Simulation simulation(
+      {.nodes = 4,
+       .kinds =
+           [] {
+             KindTable kinds;
+             kinds
+                 .Add({.path = *Path::Parse("app/store"),
+                       .factory = KindFactory([] { return std::make_unique<Store>(); }),
+                       .activation = Activation::OnCall()})
+                 .IgnoreError();
+             return kinds;
+           },
+       .clients = {3}});
+  simulation.RunFor(seconds(20));
+  bool sent = false;
+  simulation.actors(3)
+      .To("app/store/1")
+      .Send(kBlock, std::pair(0, std::string()),
+            [&](const absl::Status& status) { sent = status.ok(); });
+  ASSERT_TRUE(simulation.RunUntil([&] { return sent; }, seconds(5)));
+  EXPECT_EQ(simulation.actors(3).Stats().resolved, 1u);
+}
+
+}  // namespace
+}  // namespace grid::routine_changes
