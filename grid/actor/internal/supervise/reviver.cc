@@ -148,12 +148,11 @@ void RevivalTable::OnSessions(const Sessions& sessions, TimePoint asked) {
                           holder->second.incarnation == run.incarnation &&
                           (run.end_seen || holder->second.epoch < run.epoch);
     if (outlived && run.lease_lost) record.lost_epoch = run.epoch;
-    if (record.lost_epoch >= run.epoch) {
-      Enqueue(name, record, asked);
-    } else if (outlived) {
+    const bool lost = record.lost_epoch >= run.epoch;
+    if (!lost && outlived) {
       // A member that stops moves actors at its own pace. The rest are revived once it has left.
       if (!holder->second.stopping) Forget(name);
-    } else if (!run.end_seen && oldest_epoch < run.epoch && run.epoch < own_epoch) {
+    } else if (!lost && !run.end_seen && oldest_epoch < run.epoch && run.epoch < own_epoch) {
       // While this host was away, the actor may have been revived and then stopped. A host that has kept
       // its session knows. The record stays for a few of that host's attempts, in case it fails too.
       if (record.time + 4 * kLongestPause <= asked) Forget(name);
