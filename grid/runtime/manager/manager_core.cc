@@ -264,7 +264,8 @@ absl::StatusOr<std::shared_ptr<Peer>> ManagerCore::AddMember(const std::string& 
   {
     std::lock_guard lock(mutex_);
     if (phase_ == Phase::kStopping || phase_ == Phase::kStopped) {
-      return absl::FailedPreconditionError("the manager has been stopped");
+      return absl::FailedPreconditionError("the manager has been stopped" +
+                                           context_.loops->StartFailure());
     }
     if (!listed && unlisted_ >= kMaxUnlistedMembers) {
       return absl::ResourceExhaustedError(
