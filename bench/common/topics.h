@@ -30,12 +30,8 @@ class TopicSystem : public SendingSystem {
   Tally Run(const Workload& workload, const Window& window) override {
     Load load(workload, window);
     const std::string message(kBytes, 'x');
-    uint64_t published = 0;
     for (Clock::time_point now = Clock::now(); !load.Over(now); now = Clock::now()) {
-      for (size_t i = 0; i < workload.inflight; ++i) Publish(next_topic_++ % topics_, message);
-      Flush();
-      published += workload.inflight;
-      if (!heard_.WaitFor(published * subscribers_)) {
+      if (!Burst(workload.inflight, message)) {
         load.Failed(absl::DataLossError("messages did not come"));
         break;
       }
@@ -49,6 +45,20 @@ class TopicSystem : public SendingSystem {
   // What was published leaves now.
   virtual void Flush() {}
 
+  // Returns whether all subscribers have had the messages.
+  bool Burst(size_t messages, const std::string& message) {
+    for (size_t i = 0; i < messages; ++i) Publish(published_++ % topics_, message);
+    Flush();
+    return heard_.WaitFor(published_ * subscribers_);
+  }
+  // Uses each of many topics once, because the usual warm-up is too short for that.
+  absl::Status WarmUpTopics() {
+    while (topics_ > 1 && published_ < topics_) {
+      if (!Burst(250, std::string(kBytes, 'x')))
+        return absl::DataLossError("messages did not come");
+    }
+    return absl::OkStatus();
+  }
   // The topics' names, which all have one length.
   std::vector<std::string> Names(const std::string& prefix) const {
     std::vector<std::string> names(topics_, prefix);
@@ -57,7 +67,7 @@ class TopicSystem : public SendingSystem {
   }
 
   int port_ = 0;
-  size_t subscribers_ = 1, topics_ = 1, next_topic_ = 0;
+  size_t subscribers_ = 1, topics_ = 1, published_ = 0;
   Deliveries heard_;
 };
 

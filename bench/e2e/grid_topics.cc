@@ -29,7 +29,7 @@ class GridTopics final : public TopicSystem {
       publishers_.emplace_back(
           nodes_->caller.To(Selector::Under(*Path::Parse(topic)), Routing::All()));
     }
-    return status;
+    return status.ok() ? WarmUpTopics() : status;
   }
 
  private:

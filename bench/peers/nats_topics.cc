@@ -66,7 +66,7 @@ class NatsTopics final : public TopicSystem {
     if (publisher_ < 0) return absl::UnavailableError("nats-server does not answer");
     unread_.resize(sockets_.size());
     reader_ = std::thread([this] { Read(); });
-    return absl::OkStatus();
+    return WarmUpTopics();
   }
 
  private:
