@@ -293,7 +293,10 @@ class LoadRun {
   // A peer without sick routes puts a large payload, and its stream has a useful window.
   void ProbeFromAnotherPeer() {
     const Subroute to = cluster_.Peer(Callers().back(), kServer).Subroute("healthy");
-    const std::string large((size_t{48} << 20) / kScale, 'x');
+    // Hundreds of routes that fill in a random order each look healthy for longer. They reach the reserve
+    // for routes with few bytes, and a put then gets only an eighth of the rest.
+    const size_t mebibytes = load_.shuffled && load_.routes == 512 ? 8 : 48;
+    const std::string large((mebibytes << 20) / kScale, 'x');
     to.Request(kRawPut, AsBytes(large), {}, healthy_.Begin());
     EXPECT_TRUE(cluster_.RunUntil([&] { return healthy_.open == 0; }, seconds(5)));
     EXPECT_EQ(std::exchange(healthy_.error, absl::OkStatus()), absl::OkStatus()) << "a large put";
