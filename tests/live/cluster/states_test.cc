@@ -63,6 +63,13 @@ struct Subject {
     EXPECT_TRUE(manager->AddPeer(absent).ok());
     return *node;
   }
+  // Adds the absent peer only afterwards, or the node might expect the directory there.
+  Node& StartNode() {
+    EXPECT_TRUE(MakeNode().manager().RemovePeer(absent).ok());
+    EXPECT_EQ(node->Start(), absl::OkStatus());
+    EXPECT_TRUE(manager->AddPeer(absent).ok());
+    return *node;
+  }
   Subject& TakePort() {
     EXPECT_TRUE(twin.emplace(ManagerOptions{.local = url, .log = NullLog()}).StartListening().ok());
     return *this;
@@ -109,8 +116,7 @@ constexpr State kStates[] = {
      "in use", "in use"},
     {"node without a directory", [](Subject& s) { EXPECT_TRUE(s.MakeNode("none").Start().ok()); },
      "connect", "directory is none"},
-    {"stopped node",
-     [](Subject& s) { EXPECT_TRUE(s.MakeNode().Start().ok() && s.node->Stop().ok()); }, "stopped",
+    {"stopped node", [](Subject& s) { EXPECT_TRUE(s.StartNode().Stop().ok()); }, "stopped",
      "stopped"},
 };
 
@@ -200,8 +206,7 @@ TEST(StatesTest, EveryOperationEndsAndNamesTheCause) {
 
 TEST(StatesTest, WaitsForSharedStateEndWithTheStop) {
   Subject subject;
-  Node& node = subject.MakeNode();
-  ASSERT_TRUE(node.Start().ok());
+  Node& node = subject.StartNode();
   SharedStateWatcher watcher = node.state().Watch("disk").value();
   EXPECT_TRUE(Outcome(watcher.Next(use_future)).ok());
   ASSERT_TRUE(node.Stop().ok());

@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/subscription_box.h"
 #include "grid/actor/subscriber.h"
+#include "tests/sanitized.h"
 #include "tests/scenario/checked_simulation.h"
 #include "tests/scenario/run_seeds.h"
 
