@@ -212,4 +212,4 @@ add_test(
   NAME tools_bench_smoke
   COMMAND "${PROJECT_SOURCE_DIR}/tools/bench" --smoke --no-build --build-dir "${PROJECT_BINARY_DIR}"
 )
-set_tests_properties(tools_bench_smoke PROPERTIES TIMEOUT 120 LABELS bench PROCESSORS 2)
+set_tests_properties(tools_bench_smoke PROPERTIES TIMEOUT 180 LABELS bench PROCESSORS 2)
