@@ -128,7 +128,7 @@ bool IsUp(const MembershipView& view, const std::string& name) {
 void WaitInDestructor(LogSink& log, const char* awaited, absl::FunctionRef<void()> wait) {
   std::promise<void> ended;
   const auto warn = [&, end = ended.get_future().share()] {
-    // Wait in steps, so that a pause of the process counts only as one.
+    // Wait one second at a time, so that a long pause of the process causes no warning.
     for (int i = 0; i < 10; ++i) {
       if (end.wait_for(std::chrono::seconds(1)) == std::future_status::ready) return;
     }

@@ -57,7 +57,7 @@ std::optional<Overdraft> Session::AdmitBytes(const HandlerEntry* route, Overdraf
   const size_t pending = more + reassembly_.BytesOf(route) + AnswerBytes();
   size_t room = (lags ? kRoomPerLaggingByte : MemoryShare::kRoomPerRouteByte) * held.bytes +
                 MemoryShare::kRoomPerRouteByte * pending;
-  // Ask less of a light peer, so that the sick routes of another peer don't shut out its large payloads.
+  // Require less free memory for a light peer, so that another peer's sick routes don't block it.
   if (!lags && held_.total() + pending <= pool_.budget() / kLightPeersPerBudget)
     room = std::min(room, more + pool_.budget() / kReservesPerBudget);
   return pool_.InUse() + room <= MemoryShare::AdmissionLimit(pool_);

@@ -235,7 +235,7 @@ Simulation::Simulation(SimulationOptions options)
   try {
     for (const int node : members) Start(node);
   } catch (...) {
-    // No destructor follows, and the parts must end before their managers.
+    // Destroy the parts before their managers here, because a failed constructor runs no destructor.
     for (Host& host : hosts_) host.parts.reset();
     cluster_->before_stop_ = [](int) {};
     throw;

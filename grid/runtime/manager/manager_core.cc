@@ -102,7 +102,7 @@ absl::Status ManagerCore::Check() {
 absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
   const absl::StatusOr<std::shared_ptr<Network>> network = MakeNetwork();
   if (!network.ok()) {
-    // The options can't change, but a missing certificate may appear.
+    // Let calls wait for another Start if the options are valid, because a missing file may appear.
     const bool valid = CheckOptions(context_.options).ok() && context_.codec.ok();
     NoteFailedStart(network.status(), valid ? StartFailure::kRepeatable : StartFailure::kFinal);
     return network.status();
