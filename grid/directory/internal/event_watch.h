@@ -39,7 +39,8 @@ class EventWatch : public EventSource<Event>,
   void Deliver() {
     if (!next_) return;
     if (!ended_.ok()) return Complete(ended_);
-    if (std::optional<Event> event = Take()) Complete(*std::move(event));
+    if (std::optional<Event> event = Take()) return Complete(*std::move(event));
+    if (absl::Status status = CheckWaiting(); !status.ok()) Complete(std::move(status));
   }
   // Completes a pending Next and all later ones with `why`, which must not be OK. Further calls have
   // no effect.
@@ -57,6 +58,8 @@ class EventWatch : public EventSource<Event>,
  private:
   // The next event, if there is one.
   virtual std::optional<Event> Take() = 0;
+  // An error if no further event can come.
+  virtual absl::Status CheckWaiting() const { return absl::OkStatus(); }
   virtual void OnEnded() {}
 
   void Wait(Completion<absl::StatusOr<Event>> next, Cancellation& cancellation) {

@@ -22,6 +22,7 @@ class SharedValues::ValueWatch final : public EventWatch<std::vector<SharedValue
     told_ = std::move(told);
     return values;
   }
+  absl::Status CheckWaiting() const override { return values_->CheckWaiting(); }
 
   const std::shared_ptr<SharedValues> values_;
   const std::string key_;
@@ -140,11 +141,13 @@ void SharedValues::Deliver() {
     if (auto value = AgreedValue(agreement.key)) agreed.emplace(number, *std::move(value));
   }
   for (auto& [number, value] : agreed) EndAgreement(number, std::move(value));
-  // End the waits of a member that has left, because it learns no further values.
-  if (!host_->Use([](Gossip& gossip) { return gossip.roster().left(); })) return;
-  const absl::Status left = absl::CancelledError("this node has left the cluster");
-  for (const auto& watch : Watches()) watch->End(left);
-  while (!agreements_.empty()) EndAgreement(agreements_.begin()->first, left);
+  const absl::Status left = CheckWaiting();
+  while (!left.ok() && !agreements_.empty()) EndAgreement(agreements_.begin()->first, left);
+}
+
+absl::Status SharedValues::CheckWaiting() const {
+  const bool left = host_->Use([](Gossip& gossip) { return gossip.roster().left(); });
+  return left ? absl::CancelledError("this node has left the cluster") : absl::OkStatus();
 }
 
 void SharedValues::End(const absl::Status& why) {

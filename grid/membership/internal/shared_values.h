@@ -58,6 +58,8 @@ class SharedValues final : public SharedState, public std::enable_shared_from_th
   absl::Status CheckLimit() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // What all members have; nothing while they differ.
   std::optional<std::string> AgreedValue(const std::string& key) const;
+  // An error after this member has left, because it learns no further values.
+  absl::Status CheckWaiting() const;
   void EndAgreement(uint64_t number, absl::StatusOr<std::string> result);
 
   asio::io_context& io_;

@@ -364,6 +364,26 @@ TEST_F(GossipMembershipTest, SharedState_ReachesAllMembers) {
   EXPECT_TRUE(third.value()->empty());
 }
 
+TEST_F(GossipMembershipTest, SharedState_AWatchGetsTheLastValuesAfterLeavingAndThenEnds) {
+  Make(3, 3);
+  StartAll(3);
+  SharedStateWatcher early = At(2).state().Watch("load").value();
+  EXPECT_TRUE(At(0).state().Set("load", "0.7").ok());
+  cluster_->RunFor(seconds(1));
+  EXPECT_TRUE(Complete([&](auto done) { At(2).Leave(std::move(done)); }).ok());
+  cluster_->RunFor(seconds(1));
+  SharedStateWatcher late = At(2).state().Watch("load").value();
+  for (SharedStateWatcher* watcher : {&early, &late}) {
+    testing::Probe<absl::StatusOr<std::vector<SharedValue>>> last("last"), end("end");
+    watcher->Next(last.Handler());
+    cluster_->Drain();
+    EXPECT_EQ(last.value().value().at(0).value, "0.7");
+    watcher->Next(end.Handler());
+    cluster_->Drain();
+    EXPECT_EQ(end.value().status(), absl::CancelledError("this node has left the cluster"));
+  }
+}
+
 TEST_F(GossipMembershipTest, SharedState_IsAgreedOnceAllHaveTheSame) {
   Make(3, 3);
   StartAll(3);
