@@ -44,6 +44,19 @@ TEST(BufferPool, BacklogOfLargeBlocksCountsNearItsSize) {
   EXPECT_EQ(pool->InUse(), 0u);
 }
 
+TEST(BufferPool, BufferThatGrowsInSmallStepsSeldomMovesDuringABacklog) {
+  const auto pool = BufferPool::Create({.budget_bytes = size_t{32} << 20});
+  const Buffer backlog = pool->Take(size_t{8} << 20);
+  Buffer growing = pool->Take(300'000);
+  int moves = 0;
+  while (growing.size() < 4'000'000) {
+    const uint8_t* const before = growing.data();
+    growing.Resize(growing.size() + 4096);
+    moves += growing.data() != before;
+  }
+  EXPECT_EQ(moves, 4);
+}
+
 TEST(BufferPool, CopyTellsNilFromEmpty) {
   const auto pool = BufferPool::Create();
   EXPECT_TRUE(pool->Copy(BytesView()).is_nil());
