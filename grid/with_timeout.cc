@@ -27,10 +27,7 @@ class TimedOperation : public std::enable_shared_from_this<TimedOperation> {
   void Start(Duration timeout, asio::awaitable<absl::Status> operation, Handler handler) {
     const asio::any_io_executor executor = handler.get_executor();
     if (auto slot = handler.get_cancellation_slot(); slot.is_connected()) {
-      slot.assign(
-          [cancel = IfAlive(this, &TimedOperation::Cancel, false)](asio::cancellation_type type) {
-            if (!!(type & asio::cancellation_type::terminal)) cancel();
-          });
+      slot.assign(IfAlive(this, &TimedOperation::Cancel, false));
     }
     auto set_timer = IfAlive(this, &TimedOperation::SetTimer, executor, timeout);
     asio::co_spawn(executor, Run(std::move(operation)),
@@ -72,7 +69,7 @@ class TimedOperation : public std::enable_shared_from_this<TimedOperation> {
   // they would throw out of the executor.
   asio::awaitable<void> Run(asio::awaitable<absl::Status> operation) {
     running_ = true;
-    if (cancelled_) signal_.emit(asio::cancellation_type::terminal);
+    if (!!cancelled_) signal_.emit(cancelled_);
     try {
       status_ = co_await std::move(operation);
     } catch (...) {
@@ -81,9 +78,11 @@ class TimedOperation : public std::enable_shared_from_this<TimedOperation> {
     running_ = false;
     co_await asio::this_coro::throw_if_cancelled(false);
   }
-  void Cancel(bool by_timeout) {
-    if (!std::exchange(cancelled_, true)) expired_ = by_timeout;
-    if (running_) signal_.emit(asio::cancellation_type::terminal);
+  void Cancel(bool by_timeout, asio::cancellation_type type) {
+    // The operation may ignore the weaker types, and then still time out.
+    if (!(cancelled_ & asio::cancellation_type::terminal)) expired_ = by_timeout;
+    cancelled_ |= type;
+    if (running_) signal_.emit(type);
   }
   void SetTimer(const asio::any_io_executor& executor, Duration timeout) {
     timer_.emplace(executor, timeout);
@@ -93,14 +92,17 @@ class TimedOperation : public std::enable_shared_from_this<TimedOperation> {
       alarm_ = clock->NewAlarm([this] { timer_->cancel(); });
       alarm_->Set(clock->Now() + std::min(timeout, TimePoint::max() - clock->Now()));
     }
-    timer_->async_wait([expire = IfAlive(this, &TimedOperation::Cancel, true)](
-                           const boost::system::error_code&) { expire(); });
+    timer_->async_wait(
+        [expire = IfAlive(this, &TimedOperation::Cancel, true)](const boost::system::error_code&) {
+          expire(asio::cancellation_type::terminal);
+        });
   }
 
   asio::cancellation_signal signal_;
   std::optional<asio::steady_timer> timer_;
   std::unique_ptr<Alarm> alarm_;
-  bool running_ = false, cancelled_ = false, expired_ = false;
+  asio::cancellation_type cancelled_ = asio::cancellation_type::none;
+  bool running_ = false, expired_ = false;
   absl::Status status_;
   std::exception_ptr thrown_;
 };

@@ -119,6 +119,31 @@ TEST_F(AwaitedStreamTest, OuterCancellationIsNoTimeout) {
   EXPECT_EQ(Read(stream), "open");
 }
 
+asio::awaitable<absl::Status> WithTotalCancellation(asio::awaitable<absl::Status> operation) {
+  co_await asio::this_coro::reset_cancellation_state(asio::enable_total_cancellation());
+  co_return co_await std::move(operation);
+}
+
+TEST_F(AwaitedStreamTest, WeakerCancellationReachesOnlyAnOperationThatEnablesIt) {
+  for (const bool enables : {true, false}) {
+    asio::awaitable<absl::Status> sleep = grid::Sleep(hours(1));
+    asio::cancellation_signal cancel;
+    Code code = Code::kOk;
+    asio::co_spawn(
+        cluster().io(),
+        WithTotalCancellation(WithTimeout(
+            seconds(5), enables ? WithTotalCancellation(std::move(sleep)) : std::move(sleep))),
+        asio::bind_cancellation_slot(
+            cancel.slot(), [&](const std::exception_ptr& thrown, const absl::Status& status) {
+              code = thrown != nullptr ? Code::kCancelled : status.code();
+            }));
+    cluster().RunFor(seconds(1));
+    cancel.emit(asio::cancellation_type::total);
+    cluster().RunFor(seconds(5));
+    EXPECT_EQ(code, enables ? Code::kCancelled : Code::kDeadlineExceeded);
+  }
+}
+
 TEST_F(AwaitedStreamTest, WriteThatTimesOutWithoutCreditSendsNothing) {
   Stream served;
   const StreamStarter keep = [&](Stream stream, RequestContext&) { served = std::move(stream); };
