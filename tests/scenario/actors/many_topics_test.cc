@@ -205,6 +205,21 @@ TEST(ManyTopicsTest, SubscribersFromAGapGetTheNextPublication) {
   rooms.ExpectRound();
 }
 
+TEST(ManyTopicsTest, UnusedTopicsLearnTheSubscribersFromAGapBeforeALaterFailover) {
+  Rooms rooms(1, {.max_handles = 8});
+  std::vector<Publisher> kept;
+  for (int room = 0; room < kRooms; ++room)
+    kept.push_back(rooms.simulation.actors(Rooms::kClient).Topic(Rooms::PathOf(room)));
+  rooms.WarmUp();
+  for (int voter = 0; voter < 3; ++voter) rooms.simulation.SetCut(voter, Rooms::kClient, true);
+  rooms.simulation.RunFor(seconds(40));
+  rooms.SubscribeToAll();
+  rooms.Settle();
+  rooms.simulation.RunFor(seconds(120));
+  rooms.simulation.Crash(rooms.simulation.Leaders().at(0));
+  rooms.ExpectRound();
+}
+
 TEST(ManyTopicsTest, SubscriberThatLeftInAGapHoldsUpNoPublicationInAFailover) {
   Rooms rooms;
   rooms.SubscribeToAll();

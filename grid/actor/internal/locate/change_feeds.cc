@@ -118,10 +118,19 @@ void ChangeFeeds::OnEvent(uint64_t number, const absl::StatusOr<WatchEvent>& eve
 }
 
 void ChangeFeeds::Sweep() {
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   refused_ = false;
   std::erase_if(feeds_,
                 [this](const auto& one) { return !table_.HasSelectorsUnder(one.second.path); });
+  if (feeds_.empty() || unavailable_) return;
+  lock.unlock();
+  // Refresh unused lists too, because their next use may fall into a failover and miss a subscriber.
+  size_t refreshes = table_.limits().max_handles;
+  for (const auto& location : table_.SelectorsUnder(Path::Root())) {
+    if (!location->outdated_) continue;
+    if (refreshes-- == 0) return;
+    location->Refresh(nullptr);
+  }
 }
 
 // --- Lookups ---

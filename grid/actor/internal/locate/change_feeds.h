@@ -4,8 +4,8 @@
 // A feed reports the changes below one path, without a snapshot. A Location is current once it has the
 // complete answer to a lookup that began after its feed. Whenever a feed begins again, as after a
 // failover, an overflow or a widening of its path, it may have missed changes. After such a gap
-// ActorLimits::max_handles Locations refresh in the background, and the others at their next use. While
-// the directory is unavailable, they all continue with the targets that they know.
+// ActorLimits::max_handles Locations refresh in the background, and as many more at each Sweep. The others
+// refresh at their next use. While the directory is unavailable, all continue with their known targets.
 //
 // A member of its LocationTable. Any thread.
 #ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_CHANGE_FEEDS_H_
@@ -50,7 +50,7 @@ class ChangeFeeds {
 
   // --- For the table, without its lock ---
 
-  // Closes the feeds without a selector, and allows another try after a refusal.
+  // Closes the feeds without a selector, allows another try after a refusal, and refreshes old lists.
   void Sweep();
   // The directory is not used afterwards.
   void Close();
