@@ -88,6 +88,12 @@ void DirectoryMember::Change(const AttributeChanges& changes, Completion<absl::S
   }
   if (left_) return completion.Complete(&io(), Left());
   absl::StatusOr<Attributes> attributes = WithChanges(attributes_, changes);
+  if (!attributes.ok()) {
+    // Leave out the optional attribute, because the program may use the whole limit.
+    Attributes fewer = attributes_;
+    fewer.erase(kGossipIncarnation);
+    attributes = WithChanges(std::move(fewer), changes);
+  }
   if (!attributes.ok()) return completion.Complete(&io(), attributes.status());
   attributes_ = *std::move(attributes);
   waiters_.emplace(++version_, std::move(completion));

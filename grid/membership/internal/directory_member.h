@@ -33,6 +33,9 @@
 
 namespace grid::internal {
 
+// An optional attribute of a member's registration: its incarnation in gossip, which views show.
+inline constexpr char kGossipIncarnation[] = "grid-incarnation";
+
 class DirectoryMember final : public std::enable_shared_from_this<DirectoryMember> {
  public:
   // `options` have been checked, with nothing null; `name` is what we register.

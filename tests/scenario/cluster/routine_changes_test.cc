@@ -125,6 +125,24 @@ TEST(NewcomerTest, SeesOwnIncarnationsAndNoDeadMember) {
   }
 }
 
+TEST(NewcomerTest, TheDirectoryListsAsManyAttributesAsGossipAccepts) {
+  testing::Simulation simulation({.nodes = 1});
+  simulation.RunFor(seconds(20));
+  const auto own = [&] { return simulation.members(0).View()->members.at(0).attributes; };
+  AttributeChanges changes;
+  for (size_t i = own().size(); i < kMaxAttributes; ++i) changes[absl::StrCat("key", i)] = "x";
+  simulation.members(0).Change(changes, [](const absl::Status&) {});
+  simulation.RunFor(seconds(5));
+  ASSERT_EQ(own().size(), kMaxAttributes);
+  Attributes listed;
+  simulation.directory(0).Resolve(Selector::Under(*Path::Parse("sys/member")), seconds(1),
+                                  [&](const absl::StatusOr<Resolution>& found) {
+                                    listed = found.value().entries.at(0).attributes;
+                                  });
+  simulation.RunFor(seconds(2));
+  EXPECT_EQ(listed, own());
+}
+
 constexpr MessageType<std::pair<int, std::string>> kBlock{"changes.block"};
 
 struct Store final : Actor {
@@ -192,6 +210,31 @@ TEST(ActivationTest, RegistrationsThatAwaitANewLeaderShareTheirPolling) {
   ASSERT_TRUE(simulation.RunUntil([&] { return !held.empty(); }, seconds(40)));
   EXPECT_TRUE(simulation.RunUntil([&] { return held.size() == kNames; }, seconds(2)));
   EXPECT_LT(directory.Stats().retries, 4 * kNames);
+}
+
+TEST(ActivationTest, WaitingRegistrationsResumeHoweverThoseThatPollHaveEnded) {
+  constexpr size_t kNames = 300, kTaken = 290;
+  const auto name = [](size_t i) { return *Name::Parse(absl::StrCat("app/store/", i)); };
+  testing::Simulation simulation(
+      {.nodes = 4, .node = {.voters = {"node0:9000", "node1:9000", "node2:9000"}}});
+  simulation.RunFor(seconds(20));
+  simulation.Stop(3);
+  std::vector<absl::StatusOr<Registration>> results;
+  const auto request = [&](int node, size_t count) {
+    for (size_t i = 0; i < count; ++i) {
+      simulation.directory(node).Register(
+          name(i), Holding::kExclusive, {}, seconds(20),
+          [&](absl::StatusOr<Registration> one) { results.push_back(std::move(one)); });
+    }
+  };
+  request(0, kTaken);
+  for (int voter = 0; voter < 3; ++voter) simulation.SetCut(voter, 3, true);
+  simulation.Start(3);
+  request(3, kNames);
+  simulation.RunFor(seconds(3));
+  simulation.Heal();
+  ASSERT_TRUE(simulation.RunUntil([&] { return results.size() == kTaken + kNames; }, seconds(30)));
+  EXPECT_EQ(std::ranges::count_if(results, [](const auto& one) { return one.ok(); }), kNames);
 }
 
 TEST(ActivationTest, NeedsOneLookup) {

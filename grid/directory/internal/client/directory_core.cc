@@ -360,11 +360,13 @@ bool DirectoryCore::MayPoll(const RetryLoop* loop) {
   return pollers_.contains(loop);
 }
 
-void DirectoryCore::OnPollerEnded(const RetryLoop* loop, bool succeeded) {
+void DirectoryCore::OnPollerEnded(const RetryLoop* loop, bool answered) {
   if (pollers_.erase(loop) == 0 || stopped_) return;
-  // After a failure, only one other operation takes its place.
   for (const auto& other : loops_) {
-    if (other->EndSleep() && !succeeded) return;
+    if (!other->EndSleep() || answered) continue;
+    // Give one operation the place now, so that it wakes the others even if its next attempt ends it.
+    pollers_.insert(other.get());
+    return;
   }
 }
 

@@ -111,7 +111,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   // Of the waiting exclusive registrations, only a few poll the directory. True: `loop` is one of them.
   // The others are woken when one of these ends.
   bool MayPoll(const RetryLoop* loop);
-  void OnPollerEnded(const RetryLoop* loop, bool succeeded);
+  void OnPollerEnded(const RetryLoop* loop, bool answered);
   size_t operations() const { return loops_.size(); }
   // Asks soon whether the directory is complete, which it does not announce, for all watches together.
   void ProbeLater();

@@ -72,7 +72,7 @@ void RetryLoop::End(absl::Status why) {
   pausing_ = false;
   timer_.Clear();
   core_->Forget(this);
-  core_->OnPollerEnded(this, why.ok());
+  core_->OnPollerEnded(this, !MayPass(why));
   // Not the attempt: it may be what called us.
   finished(std::move(why));
 }
