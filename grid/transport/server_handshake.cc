@@ -260,7 +260,6 @@ std::optional<Refusal> ServerHandshake::HandOver(HttpRequest& request) {
   connection->deadline = deadline_;
   over_ = true;
   timer_.Clear();
-  admission_ = Admission();
   (*take)(std::move(connection));
   return std::nullopt;
 }

@@ -123,7 +123,7 @@ std::optional<Duration> AnyPeerRoute::DelayOfHedge() {
   const auto choice =
       set_->ChooseHedgeDelay(handler, policy_.percentile, policy_.delay, view_.get());
   if (!choice.has_value()) return std::nullopt;
-  early_ = choice->early;
+  early_ = choice.value().early;
   return choice->delay;
 }
 

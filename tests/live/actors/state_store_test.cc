@@ -137,6 +137,23 @@ TEST(StateStoreTest, Folder_ErrorsNameTheFile) {
             std::string::npos);
 }
 
+TEST(StateStoreTest, Folder_AFailedReadIsNotAnEmptyState) {
+  const test::TempDir folder;
+  const auto store = *MakeFolderStateStore(folder.File("states"));
+  const std::string path = folder.File("states/r/k/a/!state");
+  std::filesystem::create_directories(path);
+  const absl::Status loaded = store->Load(N("r/k/a"), 1, asio::use_future).get().status();
+  EXPECT_NE(loaded.message().find("read " + path + ": Is a directory"), std::string::npos)
+      << loaded;
+}
+
+TEST(StateStoreTest, Etcd_InvalidOptionsAreAnError) {
+  asio::io_context io;
+  const absl::Status made = MakeEtcdStateStore({.endpoints = {}}, io).status();
+  EXPECT_TRUE(absl::IsInvalidArgument(made)) << made;
+  EXPECT_NE(made.message().find("endpoint"), std::string::npos) << made;
+}
+
 TEST(StateStoreTest, Folder_AFileThatCannotBeOpenedIsNotReplaced) {
   const test::TempDir folder;
   const auto store = *MakeFolderStateStore(folder.File("states"));

@@ -3,6 +3,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "grid/admin/report/span_output.h"
+#include "grid/manager.h"
 #include "grid/version.h"
 #include "tests/live/outside_program.h"
 #include "tests/live/programs/terminal.h"
@@ -105,6 +106,24 @@ TEST_F(WatchingCalls, Trace_ShowsCallsAsTheyEnd) {
   const json::value written = json::parse(ReadWholeFile(dir_.File("spans")));
   EXPECT_EQ(written.at("resourceSpans").at(0).at("scopeSpans").at(0).at("spans").at(0).at("name"),
             "78");
+}
+
+TEST_F(WatchingCalls, Trace_ShowsOnlyTheCallsOfTheNamedPeer) {
+  Manager chosen({.local = "chosen", .client = true}), other({.local = "other", .client = true});
+  for (Manager* client : {&chosen, &other})
+    ASSERT_TRUE(client->AddPeer(names_.node).ok() && client->Start().ok());
+  Process trace(At({"trace", "--peer", "hose", "--count", "2"}));
+  do {
+    for (Manager* client : {&other, &chosen, &other, &chosen}) {
+      ASSERT_TRUE(client->Connection(names_.node)
+                      .RequestBlocking(HandlerId{78}, AsBytes("x"), {.wait_for_ready = true})
+                      .ok());
+    }
+  } while (!trace.WaitForOutput("OK", std::chrono::milliseconds(200)));
+  ASSERT_TRUE(chosen.Connection(names_.node).RequestBlocking(HandlerId{78}, AsBytes("x")).ok());
+  EXPECT_EQ(trace.Wait(kLimit), 0) << trace.err();
+  EXPECT_THAT(trace.out(), HasSubstr(" < chosen"));
+  EXPECT_THAT(trace.out(), Not(HasSubstr("other")));
 }
 
 // Returns the spans of the next request. Without a status the collector hangs up.

@@ -1,4 +1,4 @@
-// The HTTP client under TLS: whom it talks to, and what it says of those that it does not.
+// The HTTP client: the servers that it trusts under TLS, and duplex requests.
 #include "grid/transport/http_client.h"
 
 #include <gmock/gmock.h>
@@ -7,6 +7,7 @@
 #include <future>
 #include <string>
 
+#include "tests/live/raw_socket.h"
 #include "tests/live/test_certificates.h"
 #include "tests/live/transport_kit.h"
 
@@ -88,6 +89,38 @@ TEST_F(HttpClientTls, CertificateOfAnotherAuthority_IsUnauthenticated) {
   distrusting.ca_file = other.ca_file();
   const absl::Status status = Post("localhost", distrusting).status();
   EXPECT_EQ(status.code(), absl::StatusCode::kUnauthenticated) << status;
+}
+
+TEST(HttpClientDuplex, AChunkIsDroppedBeforeTheResponseAndDuringAnotherWrite) {
+  RawServer server;
+  IoThread thread;
+  std::unique_ptr<HttpClient> client;
+  std::unique_ptr<HttpExchange> exchange;
+  thread.Run([&] {
+    client = MakeHttpClient(thread.io(), RealClock(), {}).value();
+    exchange = client->Post(
+        {.origin = server.url(),
+         .target = "/",
+         .body = "first",
+         .limit = kPatience,
+         .endless = true,
+         .duplex = true},
+        [&](std::string_view) {
+          exchange->Write("second");
+          exchange->Write("overlaps");
+        },
+        [](const absl::StatusOr<int>&) {});
+  });
+  RawSocket connection = server.Accept();
+  connection.ReadUntil("first\r\n");
+  thread.Run([&] { exchange->Write("early"); });
+  connection.Send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n");
+  EXPECT_EQ(connection.ReadUntil("second\r\n"), "6\r\nsecond\r\n");
+  thread.Run([&] {
+    exchange = nullptr;
+    client = nullptr;
+  });
+  EXPECT_EQ(connection.ReadAll(), "");
 }
 
 }  // namespace

@@ -187,6 +187,38 @@ TEST_F(AttachmentsTest, TheManagersMemoryIsUsedWhereItSuffices_AndAlwaysReleased
   }
 }
 
+TEST_F(AttachmentsTest, AnnouncementsTakeNoMoreOfTheProgramsMemoryThanTheReassemblyLimit) {
+  constexpr size_t kLimit = 3'300'000;
+  size_t provided = 0, most = 0;
+  Start([&](int node, ManagerOptions& options) {
+    if (node != 0) return;
+    options.limits.max_payload_bytes = options.limits.max_reassembly_bytes = kLimit;
+    options.attachment_memory = [&](size_t size) -> AttachmentMemory {
+      most = std::max(most, provided += size);
+      const auto memory = std::make_shared<std::vector<uint8_t>>(size);
+      return {*memory, [&provided, memory] { provided -= memory->size(); }};
+    };
+  });
+  int ended = 0;
+  const auto done = [&](const ChunkResult& result) { ended += result.ok(); };
+  // The smaller request overtakes the larger one, whose memory has been provided by then.
+  kOnWorker.Call(cluster().Peer(1, 0), Chunk{0, Own(3 << 20)}, {}, done);
+  kOnWorker.Call(cluster().Peer(1, 0), Chunk{0, Own(300'000)}, {}, done);
+  ASSERT_TRUE(cluster().RunUntil([&] { return ended == 2 && provided == 0; }, minutes(2)));
+  EXPECT_EQ(most, size_t{3} << 20);
+}
+
+TEST_F(AttachmentsTest, AStalledWriteReleasesItsAttachmentWithoutAnotherEvent) {
+  Start();
+  cluster().Stall(0, 1);
+  EXPECT_FALSE(Call(kOnWorker, Chunk{0, Own(3 << 20)}, {.timeout = milliseconds(100)}).ok());
+  ASSERT_EQ(lent_, 1);
+  cluster().RunFor(milliseconds(950));
+  EXPECT_EQ(lent_, 0);
+  cluster().Heal(0, 1);
+  cluster().RunFor(seconds(1));
+}
+
 TEST_F(AttachmentsTest, AnOlderPeer_GetsAndCausesAnErrorThatSaysWhy) {
   Start([](int node, ManagerOptions& options) { options.extensions.bulk = node == 0; });
   const absl::Status request = Call(kOnWorker, Chunk{1, Own(10)}).status();

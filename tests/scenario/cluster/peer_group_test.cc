@@ -351,6 +351,14 @@ TEST_F(PeerGroupTest, Hedged_DoesNotDoubleTheLoadOfASlowCluster) {
   EXPECT_EQ(group_->Stats().hedges_prevented, 900u);
 }
 
+TEST_F(PeerGroupTest, Hedged_AGroupOfOneMakesOneAttempt) {
+  group_ = PeerGroup::Of(cluster().manager(0), Names({1})).value();
+  replicas_[1].takes = seconds(1);
+  EXPECT_EQ(Call(group_->Hedged()).value(), 1);
+  EXPECT_EQ(replicas_[1].begun, 1);
+  EXPECT_EQ(group_->Stats().hedges + group_->Stats().hedges_prevented, 0u);
+}
+
 TEST_F(PeerGroupTest, Hedged_AnErrorAtOnePeer_DoesNotFailACallThatSucceedsAtTheOther) {
   ASSERT_TRUE(group_->SetPeers(Names({0, 1})).ok());
   const AnyPeer hedged = group_->Hedged({}, Routing::LocalFirst());

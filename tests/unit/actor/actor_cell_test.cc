@@ -541,6 +541,24 @@ TEST_F(ActorCellTest, TheContext_KnowsTheActorAndTheMessage) {
   EXPECT_EQ(told_late, 0) << "dropped when the handler had finished";
 }
 
+TEST_F(ActorCellTest, OnCancelIsIgnoredWithoutAMessageThatCanBeCancelled) {
+  int turns = 0;
+  const auto watch = [&](ActorContext& context) {
+    context.OnCancel([] { ADD_FAILURE() << "nothing was cancelled"; });
+    ++turns;
+  };
+  auto cell = Start(Shared(), [&](TestActor& actor) {
+    actor.On(kAdd, [&](const Add&, ActorContext& context) -> absl::StatusOr<int64_t> {
+      watch(context);
+      EXPECT_TRUE(context.Once(milliseconds(1), watch).ok());
+      return 0;
+    });
+  });
+  const Outcome outcome = AskAdd(*cell, 1, [](Letter& letter) { letter.cancellation = nullptr; });
+  RunFor(milliseconds(2));
+  EXPECT_EQ(turns, 2);
+}
+
 TEST_F(ActorCellTest, LettersWait_UntilItHasStarted) {
   auto cell = Make(Shared(), [this](TestActor& actor) {
     Sum(actor);

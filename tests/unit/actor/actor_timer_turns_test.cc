@@ -102,6 +102,23 @@ TEST_F(ActorTimerTest, ACoroutineThatThrows_RestartsTheActor) {
   EXPECT_EQ(counters().restarts, 1u);
 }
 
+TEST_F(ActorTimerTest, AWaitingMessageGoesToTheNewInstanceAfterATimerHasThrown) {
+  int instances = 0;
+  auto cell = StartTimers([&](ActorContext& context) {
+    const auto fails = [](ActorContext&) { throw std::runtime_error("tick"); };
+    if (++instances > 1) return;
+    EXPECT_TRUE(context.Once(milliseconds(5), fails).ok());
+  });
+  on_add_ = [&](ActorContext&) { ran_ += std::to_string(instances); };
+  const Outcome running = AskAdd(*cell, 1), waiting = AskAdd(*cell, 1);
+  RunFor(milliseconds(10));
+  gate_.Open();
+  RunFor(seconds(5));
+  EXPECT_EQ(ran_, "12");
+  gate_.Open();
+  Run();
+}
+
 TEST_F(ActorTimerTest, NeverBesideAHandler_MissedTurnsAreLeftOut) {
   auto cell = StartTimers([this](ActorContext& context) {
     EXPECT_TRUE(context.Every(milliseconds(10), Note("every")).ok());

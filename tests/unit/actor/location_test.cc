@@ -120,6 +120,16 @@ TEST_F(LocationTest, AListThatBecomesIncompleteAfterItsCheckIsNotSelected) {
   EXPECT_FALSE(sender->Select().has_value());
 }
 
+TEST_F(LocationTest, AClosedLocationKeepsNoCallbackOfARefresh) {
+  const auto sender =
+      internal::RecipientsCore::Make(env_, Under("r/k"), Routing::All(), {}, std::nullopt);
+  internal::Location& location = sender->outbox();
+  env_->Close();
+  const auto captured = std::make_shared<int>();
+  location.Refresh([captured](const absl::Status&) { ADD_FAILURE() << "it is closed"; });
+  EXPECT_EQ(captured.use_count(), 1);
+}
+
 TEST_F(LocationTest, FirstCallsShareAQuestion) {
   const Registration held = Register("a", "r/k/1");
   post_->script = AnswerOne();

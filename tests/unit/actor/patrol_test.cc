@@ -111,6 +111,15 @@ TEST_F(PatrolTest, Patrol_DrainsWhatIsTooMany) {
   EXPECT_EQ(Names(), Workers(2));
 }
 
+TEST_F(PatrolTest, SetCountReplacesOneActorOnEachMember) {
+  StartPatrol(Start("a", {MakeKind("shop/worker")}), "shop/worker", nullptr);
+  RunChecked(seconds(3));
+  ASSERT_EQ(Names(), Workers(1));
+  At("a").patrol->SetCount(Count(3));
+  RunChecked(seconds(3));
+  EXPECT_EQ(Names(), Workers(3));
+}
+
 TEST_F(PatrolTest, Patrol_KillsWhatDoesNotStopWithinTheDrainLimit) {
   Add("a", 1);
   RunChecked(seconds(3));

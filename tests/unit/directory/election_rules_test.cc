@@ -427,6 +427,11 @@ TEST_F(ElectionRulesTest, AVoterRemembersALongerLeaseUntilItHasExpired) {
   EXPECT_EQ(a_->LongestLease(now_), seconds(15));
 }
 
+TEST_F(ElectionRulesTest, ARequestThatStatesNoLeaseAddsNoRunningLease) {
+  Make({"a", "b", "c"});
+  EXPECT_TRUE(Request("b", {.wanted = true, .lease_ms = 0}).leases.empty());
+}
+
 TEST_F(ElectionRulesTest, AMemberCopiesRunningLeasesWithoutProlongingThem) {
   Make({"a", "b", "c"});
   others_ = {{"b", Voter()}};

@@ -223,5 +223,26 @@ TEST(RouteLoadTest, LongPollsThatEndAtTheirDeadline_AreNeverLimited) {
   }
 }
 
+TEST(RouteLoadTest, AFailedLoweringIsFollowedByARaise) {
+  constexpr size_t kCallers = 300;
+  RouteLoad load(8, 448);
+  TimePoint now{1h};
+  const auto run_round = [&](size_t callers, Duration took) {
+    const size_t count = std::min(callers, load.limit());
+    std::vector<CallSample> calls(count);
+    for (CallSample& call : calls)
+      call = {load.OnStart(count, callers - count, 1s, false, now), count, now, now + 1s, 1s, 10ms};
+    now += took;
+    for (size_t waiting = count; waiting < callers; ++waiting) load.OnMiss();
+    for (const CallSample& call : calls) load.OnEnd(call, count, now);
+  };
+  for (int round = 0; round < 100; ++round) run_round(1, 10ms);
+  for (int round = 0; round < 10 && load.limit() > kCallers; ++round) run_round(kCallers, 3s);
+  ASSERT_LT(load.limit(), kCallers);
+  // The bottleneck is gone. The calls are still slow, which alone would suggest a lower limit.
+  for (int round = 0; round < 100; ++round) run_round(kCallers, 800ms);
+  EXPECT_EQ(load.limit(), RouteLoad::kNoLimit);
+}
+
 }  // namespace
 }  // namespace grid::scheduler_test
