@@ -9,8 +9,8 @@ import shutil
 import subprocess
 from collections.abc import Callable, Collection
 
-COMMIT = "bc52f7cf"
-VERSION = "0.6.0"
+COMMIT = "bf06cda8"
+VERSION = "0.7.0"
 
 
 def programs_folder(folder: pathlib.Path) -> pathlib.Path:
