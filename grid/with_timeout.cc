@@ -79,10 +79,10 @@ class TimedOperation : public std::enable_shared_from_this<TimedOperation> {
     co_await asio::this_coro::throw_if_cancelled(false);
   }
   void Cancel(bool by_timeout, asio::cancellation_type type) {
-    // The operation may ignore the weaker types, and then still time out.
+    // Keep all types, because the operation may ignore a weaker one, and Asio remembers only the last.
     if (!(cancelled_ & asio::cancellation_type::terminal)) expired_ = by_timeout;
     cancelled_ |= type;
-    if (running_) signal_.emit(type);
+    if (running_) signal_.emit(cancelled_);
   }
   void SetTimer(const asio::any_io_executor& executor, Duration timeout) {
     timer_.emplace(executor, timeout);
