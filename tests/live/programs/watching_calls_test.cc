@@ -113,14 +113,16 @@ TEST_F(WatchingCalls, Trace_ShowsOnlyTheCallsOfTheNamedPeer) {
   for (Manager* client : {&chosen, &other})
     ASSERT_TRUE(client->AddPeer(names_.node).ok() && client->Start().ok());
   Process trace(At({"trace", "--peer", "hose", "--count", "2"}));
-  do {
-    for (Manager* client : {&other, &chosen, &other, &chosen}) {
-      ASSERT_TRUE(client->Connection(names_.node)
-                      .RequestBlocking(HandlerId{78}, AsBytes("x"), {.wait_for_ready = true})
-                      .ok());
-    }
-  } while (!trace.WaitForOutput("OK", std::chrono::milliseconds(200)));
-  ASSERT_TRUE(chosen.Connection(names_.node).RequestBlocking(HandlerId{78}, AsBytes("x")).ok());
+  const auto echo = [this](Manager& client) {
+    EXPECT_TRUE(client.Connection(names_.node)
+                    .RequestBlocking(HandlerId{78}, AsBytes("x"), {.wait_for_ready = true})
+                    .ok());
+  };
+  ASSERT_TRUE(WaitUntil([&] {
+    for (Manager* client : {&other, &chosen, &other, &chosen}) echo(*client);
+    return trace.WaitForOutput("OK", std::chrono::milliseconds(200));
+  })) << trace.err();
+  echo(chosen);
   EXPECT_EQ(trace.Wait(kLimit), 0) << trace.err();
   EXPECT_THAT(trace.out(), HasSubstr(" < chosen"));
   EXPECT_THAT(trace.out(), Not(HasSubstr("other")));

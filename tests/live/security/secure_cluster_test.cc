@@ -225,15 +225,6 @@ TEST_F(SecureClusterTest, EachHandlerOfTheLibrary_ForEachRole) {
   }
 }
 
-TEST_F(SecureClusterTest, AClientsStopOfAMalformedNameIsInvalid) {
-  StartServer();
-  const auto client = Dial("alice", true, "client-alice");
-  const Connection node = client->Connection(names_.node);
-  ASSERT_TRUE(node.WaitConnected(kLimit, boost::asio::use_future).get().ok());
-  const absl::Status stopped = Calls(in::kActorStop, {.name = "no name"})(node);
-  EXPECT_TRUE(absl::IsInvalidArgument(stopped)) << stopped;
-}
-
 TEST_F(SecureClusterTest, AStrangerGetsNoConnection_AndNoCertificateOfAClientMakesAMember) {
   StartServer();
   ASSERT_EQ(

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/supervise/start_protocol.h"
 #include "grid/actor/kind_factory.h"
 #include "grid/membership/member_group.h"
 #include "grid/testing/seeds.h"
@@ -235,6 +236,18 @@ TEST(ActivationTest, WaitingRegistrationsResumeHoweverThoseThatPollHaveEnded) {
   simulation.Heal();
   ASSERT_TRUE(simulation.RunUntil([&] { return results.size() == kTaken + kNames; }, seconds(30)));
   EXPECT_EQ(std::ranges::count_if(results, [](const auto& one) { return one.ok(); }), kNames);
+}
+
+TEST(ActivationTest, AClientsStopOfAMalformedNameIsInvalid) {
+  testing::Simulation simulation({.nodes = 2, .clients = {1}});
+  simulation.RunFor(seconds(20));
+  internal::StopAnswer answer;
+  internal::kActorStop.Call(
+      simulation.cluster().Peer(1, 0), {.name = "no name"}, {},
+      [&](const absl::StatusOr<internal::StopAnswer>& response) { answer = response.value(); });
+  simulation.RunFor(seconds(1));
+  EXPECT_EQ(absl::Status(absl::StatusCode{answer.code}, answer.text),
+            Name::Parse("no name").status());
 }
 
 TEST(ActivationTest, NeedsOneLookup) {
