@@ -16,6 +16,7 @@ option(GRID_LLD "Link with lld, in a fraction of the time; the presets do" OFF)
 option(GRID_FUZZ "Build the fuzz targets with libFuzzer (clang++ only)" OFF)
 option(GRID_TEST_INSTALL "Test what is installed by building against it" OFF)
 option(GRID_QUICK_TESTS "Leave out the examples and most generated loads" OFF)
+option(GRID_CHECK_INVARIANTS "Abort if an internal rule is broken; for work on grid itself" OFF)
 # The presets set them. In a tree without tests, CMake would warn that they are never read.
 set(GRID_QUICK_TESTS "${GRID_QUICK_TESTS}")
 set(GRID_TEST_INSTALL "${GRID_TEST_INSTALL}")

@@ -236,7 +236,10 @@ Node::~Node() {
   const internal::ManagerContext& context = internal::CoreAccess::Of(*manager_)->context();
   context.loops->WatchControlThread(nullptr);
   internal::IoThread& thread = inside_->thread;
-  if (!thread.started()) return;  // nothing runs
+  if (!thread.started()) {
+    thread.Stop();  // so that this thread may destroy the timers of the parts
+    return;
+  }
   // Actors without threads of their own end during the drain, and may use their system until then.
   const std::shared_ptr<ActorSystem> system =
       inside_->parts != nullptr ? inside_->parts->shared_actors() : nullptr;

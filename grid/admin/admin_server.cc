@@ -23,6 +23,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
+#include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/http_io.h"
 #include "handlers/internal/resources.h"
@@ -123,6 +124,7 @@ class AdminServer::Impl {
  public:
   explicit Impl(AllowedSites allowed) : allowed_(allowed), allowed_mounted_(std::move(allowed)) {
     allowed_mounted_.checks_host = !allowed_mounted_.hosts.empty();
+    IoStrand::Of(io_).AssumeOneThread();
   }
 
   void Stop() {

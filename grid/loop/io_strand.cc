@@ -1,6 +1,14 @@
 #include "grid/loop/io_strand.h"
 
+#include "absl/cleanup/cleanup.h"
+
 namespace grid {
+
+namespace {
+
+thread_local const IoStrand* inside_run_now = nullptr;
+
+}  // namespace
 
 boost::asio::execution_context::id IoStrand::id;
 
@@ -10,6 +18,18 @@ IoStrand& IoStrand::Of(boost::asio::io_context& io) {
 
 IoStrand::IoStrand(boost::asio::io_context& io)
     : service(io), io_(io), strand_(boost::asio::make_strand(io)) {}
+
+bool IoStrand::IsHeldByCaller() const {
+  return RunningHere() || inside_run_now == this || DrivenByThisThread() || io_.stopped();
+}
+
+void IoStrand::RunNow(absl::FunctionRef<void()> function) {
+  const std::lock_guard lock(running_);
+  const absl::Cleanup restore = [outer = std::exchange(inside_run_now, this)] {
+    inside_run_now = outer;
+  };
+  function();
+}
 
 void IoStrand::PostTask(std::unique_ptr<Task> task) {
   auto run = [task = std::move(task)] { task->Run(); };

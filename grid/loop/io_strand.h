@@ -26,6 +26,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "absl/functional/function_ref.h"
 #include "handlers/recycling_new.h"
 
 namespace grid {
@@ -42,8 +43,8 @@ class IoStrand final : public boost::asio::execution_context::service {
   // without a lock. Must not be called while another thread uses the io_context.
   void AssumeOneThread() { strand_.reset(); }
 
-  // For the test kit: only this thread runs the io_context, now and then. So this thread must not
-  // wait for it, even between two runs.
+  // Declares that only this thread runs the io_context, now and then, as in the test kit. So this
+  // thread must not wait for it, even between two runs.
   void DriveByThisThread() {
     AssumeOneThread();
     driver_.store(std::this_thread::get_id(), std::memory_order_relaxed);
@@ -57,6 +58,11 @@ class IoStrand final : public boost::asio::execution_context::service {
     return strand_.has_value() ? strand_->running_in_this_thread()
                                : io_.get_executor().running_in_this_thread();
   }
+
+  // For GRID_INVARIANT: whether the caller may use state that belongs to this strand. It may if it runs
+  // here or inside RunNow, if it drives the io_context, or if the io_context has stopped. A LoopRunner
+  // also stops its io_context for each inline handler, so a wrong thread passes during those.
+  bool IsHeldByCaller() const;
 
   // Runs `function` here, after this call has returned.
   template <typename Function>
@@ -74,11 +80,7 @@ class IoStrand final : public boost::asio::execution_context::service {
   // destructors. It waits for the function that runs, which must not wait for this thread; it does
   // not wait for coroutines. After AssumeOneThread it may only be called on that thread, or while
   // that thread does not run the io_context.
-  template <typename Function>
-  void RunNow(Function&& function) {
-    const std::lock_guard lock(running_);
-    function();
-  }
+  void RunNow(absl::FunctionRef<void()> function);
 
   // For coroutines that are to run here. Not to be kept for longer than the io_context.
   boost::asio::any_io_executor executor() const;

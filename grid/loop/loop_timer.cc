@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "grid/base/invariant.h"
 #include "grid/loop/io_strand.h"
 
 namespace grid {
@@ -35,6 +36,7 @@ LoopTimer::~LoopTimer() { Clear(); }
 
 void LoopTimer::Set(TimePoint at) {
   if (state_->alarm != nullptr) return state_->alarm->Set(at);
+  GRID_INVARIANT(state_->strand.IsHeldByCaller());
   const uint64_t setting = ++state_->setting;
   state_->timer->expires_at(at);
   state_->strand.Begin(
@@ -46,6 +48,8 @@ void LoopTimer::Set(TimePoint at) {
 
 void LoopTimer::Clear() {
   if (state_->alarm != nullptr) return state_->alarm->Clear();
+  // Any thread may destroy a timer that no wait refers to.
+  GRID_INVARIANT(state_.use_count() == 1 || state_->strand.IsHeldByCaller());
   ++state_->setting;
   state_->timer->cancel();
 }

@@ -8,6 +8,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "grid/base/clock.h"
+#include "grid/base/invariant.h"
 
 namespace grid {
 
@@ -50,7 +51,7 @@ class HeldBytes {
   void Release(Part& part, size_t bytes) {
     bytes = std::min(bytes, part.bytes);
     part.bytes -= bytes;
-    total_ -= bytes;
+    internal::Deduct(total_, bytes);
     if (part.of_route > part.bytes) [[unlikely]] {
       ReleaseFromRoute(part);
     }
@@ -65,7 +66,7 @@ class HeldBytes {
   }
   [[gnu::noinline]] void ReleaseFromRoute(Part& part) {
     const auto route = routes_.find(part.route);
-    route->second.bytes -= part.of_route - part.bytes;
+    internal::Deduct(route->second.bytes, part.of_route - part.bytes);
     route->second.reached = std::max(route->second.reached, part.arrived);
     part.of_route = part.bytes;
     if (route->second.bytes == 0) routes_.erase(route);

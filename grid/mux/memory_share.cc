@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "grid/base/invariant.h"
+
 namespace grid {
 namespace {
 
@@ -115,9 +117,9 @@ void MemoryShare::SetSize(ReceiveWindow& window, uint64_t bytes) {
   const uint64_t before = window.growth();
   window.Resize(bytes);
   if (window.growth() == before) return;
-  window_bytes_ += window.growth() - before;
-  totals_.window_bytes += window.growth() - before;
-  totals_.growth_bytes += window.growth() - before;
+  internal::Recount(window_bytes_, before, window.growth());
+  internal::Recount(totals_.window_bytes, before, window.growth());
+  internal::Recount(totals_.growth_bytes, before, window.growth());
   if (before == 0) ++grown_windows_;
   if (window.growth() == 0) --grown_windows_;
 }
@@ -125,9 +127,9 @@ void MemoryShare::SetSize(ReceiveWindow& window, uint64_t bytes) {
 void MemoryShare::CloseWindow(ReceiveWindow& window) {
   if (window.size().bytes == 0) return;
   --totals_.windows;
-  totals_.growth_bytes -= window.growth();
-  window_bytes_ -= window.size().bytes;
-  totals_.window_bytes -= window.size().bytes;
+  internal::Deduct(totals_.growth_bytes, window.growth());
+  internal::Deduct(window_bytes_, window.size().bytes);
+  internal::Deduct(totals_.window_bytes, window.size().bytes);
   if (window.growth() != 0) --grown_windows_;
   window = {};
 }

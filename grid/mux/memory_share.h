@@ -14,6 +14,7 @@
 #include <cstdint>
 
 #include "grid/base/clock.h"
+#include "grid/base/invariant.h"
 #include "grid/mux/counters.h"
 #include "grid/mux/flow_control.h"
 #include "handlers/stream_window.h"
@@ -51,7 +52,7 @@ class MemoryShare {
     // Handlers that were running at the limit take a backlog beyond half of the budget. That excess must
     // not use up the room for the backlogs of other connections.
     bytes = bytes <= kLeastBacklog ? 0 : std::min(bytes, pool_.budget() / 2);
-    if (bytes != backlog_) totals_.backlog_bytes += bytes - backlog_;
+    if (bytes != backlog_) internal::Recount(totals_.backlog_bytes, backlog_, bytes);
     backlog_ = bytes;
   }
   size_t BacklogLimit() const;

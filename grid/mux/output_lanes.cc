@@ -3,6 +3,7 @@
 #include <chrono>
 #include <utility>
 
+#include "grid/base/invariant.h"
 #include "grid/mux/output_queue.h"
 
 namespace grid {
@@ -85,10 +86,10 @@ void OutputQueue::Discard(Lane& lane, TimePoint now) {
 }
 
 void OutputQueue::ClearLane(Lane& lane) {
-  bytes_ -= lane.batches.Clear();
+  internal::Deduct(bytes_, lane.batches.Clear());
   for (; !lane.large.empty(); lane.large.DropFront()) {
     const size_t bytes = lane.large.front().cut.left();
-    bytes_ -= bytes;
+    internal::Deduct(bytes_, bytes);
     SubtractLarge(lane, bytes);
     Retire(lane.large.front());
   }
@@ -101,8 +102,8 @@ void OutputQueue::AddLarge(const Lane& lane, size_t bytes) {
 }
 
 void OutputQueue::SubtractLarge(const Lane& lane, size_t bytes) {
-  large_bytes_[lane.kind] -= bytes;
-  counted_large_[lane.kind] -= std::min(bytes, config_.most_counted);
+  internal::Deduct(large_bytes_[lane.kind], bytes);
+  internal::Deduct(counted_large_[lane.kind], std::min(bytes, config_.most_counted));
 }
 
 // The message leaves its lane, but the writer may still read from it.
@@ -150,7 +151,7 @@ Batch OutputQueue::TakeFrom(Lane& lane) {
     if (Opens(cut.op()) && lane.deadline != TimePoint::max()) {
       cut.set_deadline_ms(RemainingMs(lane.deadline, now_));
     }
-    bytes_ -= cut.left();
+    internal::Deduct(bytes_, cut.left());
     SubtractLarge(lane, cut.left());
     batch = Cut(large);
     bytes_ += cut.left() + batch.bytes();
@@ -165,7 +166,7 @@ Batch OutputQueue::TakeFrom(Lane& lane) {
     lane.left += batch.messages;
     // A small request that has waited for its line leaves with the time that its caller has left.
     if (lane.line.has_value() && now_ - lane.since > std::chrono::milliseconds(1)) {
-      bytes_ -= batch.bytes();
+      internal::Deduct(bytes_, batch.bytes());
       batch.notes = {{.deadline = lane.deadline, .op = Op::kRequest}};
       batch.Rewrite(now_, pool_);
       bytes_ += batch.bytes();

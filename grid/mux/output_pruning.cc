@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "grid/base/invariant.h"
 #include "grid/mux/output_queue.h"
 
 namespace grid {
@@ -40,8 +41,8 @@ void OutputQueue::Prune(int queue, Extent extent, HasEnded has_ended) {
   queues_[queue].Change([&](Batch& batch) {
     const size_t before = batch.bytes();
     Prune(batch, standing_[queue % kClasses], extent, has_ended);
-    bytes_ -= before - batch.bytes();
-    if (size_t* const part = PartOf(queue)) *part -= before - batch.bytes();
+    internal::Recount(bytes_, before, batch.bytes());
+    if (size_t* const part = PartOf(queue)) internal::Recount(*part, before, batch.bytes());
     return extent == Extent::kAll || batch.messages == 0;
   });
   if (queues_[queue].empty()) OnQueueEmpty(queue);

@@ -4,6 +4,8 @@
 #include <bit>
 #include <utility>
 
+#include "grid/base/invariant.h"
+
 namespace grid {
 
 OutputQueue::OutputQueue(BufferPool& pool, SessionCounters& counters, const Config& config)
@@ -71,7 +73,7 @@ void OutputQueue::Take(const Source& source) {
     batch = TakeFrom(*source.lane);
   } else {
     batch = queues_[source.queue].Pop();
-    if (size_t* const part = PartOf(source.queue)) *part -= batch.bytes();
+    if (size_t* const part = PartOf(source.queue)) internal::Deduct(*part, batch.bytes());
     if (queues_[source.queue].empty()) OnQueueEmpty(source.queue);
     written_ += batch.bytes();
   }
@@ -139,7 +141,7 @@ bool OutputQueue::ExtendWrite() {
 }
 
 void OutputQueue::FinishWrite() {
-  bytes_ -= std::exchange(writing_bytes_, 0);
+  internal::Deduct(bytes_, std::exchange(writing_bytes_, 0));
   counters_.output_bytes.Set(bytes_);
   parts_.clear();
   heads_.clear();
@@ -163,7 +165,7 @@ bool OutputQueue::HasLeft(Ticket ticket, MuxDirection from) const {
 }
 
 void OutputQueue::Clear() {
-  for (BatchQueue& queue : queues_) bytes_ -= queue.Clear();
+  for (BatchQueue& queue : queues_) internal::Deduct(bytes_, queue.Clear());
   for (auto& [from, lane] : lanes_) {
     ClearLane(*lane);
     schedules_[lane->of].Remove(*lane);

@@ -4,6 +4,8 @@
 #include <cstring>
 #include <utility>
 
+#include "grid/base/invariant.h"
+
 namespace grid {
 namespace {
 
@@ -55,7 +57,7 @@ void Reassembly::Provide(Partial* partial, AttachmentMemory memory) {
 // at most a quarter of what the pool has free, and half of the pool stays free. Without an announcement
 // it goes to what the last payloads needed once a sixteenth is there. Otherwise it doubles.
 bool Reassembly::Grow(Part& part, size_t size, bool is_attachment, Overdraft overdraft) {
-  ahead_ -= std::exchange(part.ahead, 0);
+  internal::Deduct(ahead_, std::exchange(part.ahead, 0));
   size_t capacity = size < usual_ ? std::min(usual_, 16 * size) : 2 * size;
   if (size <= part.announced) {
     // A step on the way to that size is as small as possible, because its bytes will be moved.
@@ -112,8 +114,8 @@ Reassembly::Added Reassembly::Add(Partial* partial, const Message& fragment, uin
 Buffer Reassembly::Remove(Partial* partial) {
   const auto take = [this](Part& from) {
     Part part = std::exchange(from, {});
-    bytes_ -= part.filled;
-    ahead_ -= part.ahead;
+    internal::Deduct(bytes_, part.filled);
+    internal::Deduct(ahead_, part.ahead);
     if (!part.pooled.is_nil()) part.pooled.Resize(part.filled);
     return std::move(part.pooled);
   };

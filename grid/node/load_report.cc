@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/base/text_cursor.h"
+#include "grid/loop/io_strand.h"
 
 namespace grid::internal {
 namespace {
@@ -67,7 +68,7 @@ LoadReport::LoadReport(boost::asio::io_context& io, const Manager& manager,
       of_machine_(clock_ == RealClock()),
       traffic_at_(clock_->Now()),
       timer_(io, *clock_, [this] { Tell(); }) {
-  timer_.Set(clock_->Now());
+  IoStrand::Of(io).RunNow([this] { timer_.Set(clock_->Now()); });
 }
 
 double LoadReport::ProcessorsInUse() {

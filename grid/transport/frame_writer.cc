@@ -3,9 +3,10 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cassert>
 #include <random>
 #include <utility>
+
+#include "grid/base/invariant.h"
 
 namespace grid::internal {
 namespace {
@@ -29,12 +30,12 @@ void FillWithEntropy(MutableBytes bytes) {
 }
 
 void FrameWriter::SetMessage(MutableBytes message) {
-  assert(!has_message());
+  GRID_INVARIANT(!has_message());
   messages_.push_back({message});
 }
 
 void FrameWriter::SetMessage(std::span<const MessageParts> messages) {
-  assert(!has_message() && !masks_);
+  GRID_INVARIANT(!has_message() && !masks_);
   messages_.assign(messages.begin(), messages.end());
 }
 

@@ -8,7 +8,6 @@
 #include <algorithm>
 #include <boost/asio/error.hpp>
 #include <boost/asio/ssl/error.hpp>
-#include <cassert>
 #include <cstddef>
 #include <cstdint>
 #include <mutex>

@@ -25,6 +25,7 @@
 #include <utility>
 #include <vector>
 
+#include "grid/loop/io_strand.h"
 #include "grid/transport/beast_network.h"
 
 namespace grid::live {
@@ -34,7 +35,10 @@ inline constexpr std::chrono::seconds kPatience{20};
 
 class IoThread {
  public:
-  IoThread() : work_(io_.get_executor()), thread_([this] { io_.run(); }) {}
+  IoThread() : work_(io_.get_executor()) {
+    IoStrand::Of(io_).AssumeOneThread();
+    thread_ = std::thread([this] { io_.run(); });
+  }
   ~IoThread() {
     work_.reset();
     io_.stop();

@@ -22,6 +22,7 @@
 #include "grid/base/host_url.h"
 #include "grid/base/log_limit.h"
 #include "grid/base/text.h"
+#include "grid/loop/io_strand.h"
 #include "grid/transport/http_client.h"
 #include "handlers/internal/resources.h"
 #include "handlers/retry.h"
@@ -125,6 +126,7 @@ class SpanCollector final : public SpanOutput {
   }
 
   void SendAll() {
+    IoStrand::Of(io_).DriveByThisThread();
     std::unique_lock lock(mutex_);
     while (failure_.ok()) {
       changed_.wait(lock, [this] { return !queue_.empty() || phase_ != Phase::kRunning; });

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
+#include "grid/base/invariant.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/interceptor_chain.h"
 
@@ -211,6 +212,7 @@ void GossipMember::PostUpdate() {
 void GossipMember::Start() { Round(); }
 
 void GossipMember::Close() {
+  GRID_INVARIANT(IoStrand::Of(io()).IsHeldByCaller());
   timer_ = nullptr;
   for (Waiter& waiter : std::exchange(waiters_, {})) {
     waiter.completion.Complete(&io(), waiter.unheard.ok() ? absl::OkStatus() : Ended());
@@ -220,6 +222,7 @@ void GossipMember::Close() {
 }
 
 void GossipMember::Round() {
+  GRID_INVARIANT(IoStrand::Of(io()).IsHeldByCaller());
   timer_->Set(options_.clock->Now() + Gossip::kRound);
   UpdatePeers();
   if (may_be_displaced_) CheckOwnName();
@@ -265,6 +268,7 @@ void GossipMember::UpdatePeers() {
 }
 
 void GossipMember::Update() {
+  GRID_INVARIANT(IoStrand::Of(io()).IsHeldByCaller());
   update_posted_ = false;
   if (timer_ == nullptr) return;
   // A program may call a member as soon as it is in the view.

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/invariant.h"
 #include "grid/base/prefetch.h"
 #include "grid/base/text.h"
 #include "grid/runtime/io/io_loop.h"
@@ -144,6 +145,7 @@ void Link::Start(Buffer first, bool writing) {
 // --- Bytes ---
 
 void Link::BeginEvent() {
+  GRID_INVARIANT(loop_.RunningHere() || loop_.DrivenByThisThread());
   Hold();
   internal::WakeBatch::Begin();
   now_ = context_.clock->Now();

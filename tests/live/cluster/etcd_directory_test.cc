@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
+#include "grid/loop/io_strand.h"
 #include "grid/testing/tcp_proxy.h"
 #include "tests/directory/contract.h"
 #include "tests/live/etcd_process.h"
@@ -168,6 +169,7 @@ TEST(EtcdSecurityTest, WrongPasswordIsAClearError_AndTheRightOneWorks) {
   Etcd etcd;
   ASSERT_TRUE(ReadyStatus({.endpoints = {etcd.url()}}).ok());
   asio::io_context io;
+  IoStrand::Of(io).DriveByThisThread();
   auto http = MakeHttpClient(io, RealClock(), {});
   ASSERT_TRUE(http.ok());
   internal::EtcdGateway gateway(RealClock(), {.endpoints = {etcd.url()}}, *std::move(http));

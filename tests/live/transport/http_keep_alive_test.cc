@@ -16,6 +16,8 @@
 #include <thread>
 #include <vector>
 
+#include "grid/loop/io_strand.h"
+
 namespace grid::live {
 namespace {
 
@@ -91,6 +93,7 @@ class HttpKeepAliveTest : public ::testing::Test {
  protected:
   void Make(Script script, HttpLimits limits = {}) {
     server_.emplace(std::move(script));
+    IoStrand::Of(io_).DriveByThisThread();
     auto client = MakeHttpClient(io_, RealClock(), {}, limits);
     ASSERT_TRUE(client.ok()) << client.status();
     client_ = *std::move(client);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/invariant.h"
 #include "grid/loop/io_strand.h"
 #include "handlers/delivery.h"
 #include "serialization/internal/messagepack_encoder.h"
@@ -132,6 +133,7 @@ void ProducerCore::PostRun() {
 // --- Going out ---
 
 void ProducerCore::Run() {
+  GRID_INVARIANT(IoStrand::Of(io()).IsHeldByCaller());
   if (ended_) return;
   std::unique_lock lock(mutex_);
   running_ = false;
@@ -167,6 +169,7 @@ void ProducerCore::Send(EncodedMessage batch, bool again) {
 
 void ProducerCore::OnAbsent(uint64_t send, const absl::Status& why,
                             const std::function<void()>& pass) {
+  GRID_INVARIANT(IoStrand::Of(io()).IsHeldByCaller());
   if (ended_ || send != send_ || cancel_ == nullptr) return;
   BatchFailure failure;
   {
@@ -179,6 +182,7 @@ void ProducerCore::OnAbsent(uint64_t send, const absl::Status& why,
 }
 
 void ProducerCore::OnSent(uint64_t send, const absl::Status& sent) {
+  GRID_INVARIANT(IoStrand::Of(io()).IsHeldByCaller());
   if (ended_ || send != send_) return;
   cancel_ = nullptr;
   std::vector<BatchItem> done;
@@ -276,6 +280,7 @@ void ProducerCore::GiveUp(const absl::Status& failure, const absl::Status& why) 
 }
 
 void ProducerCore::Stop(Completion<ProducerRest> completion) {
+  GRID_INVARIANT(IoStrand::Of(io()).IsHeldByCaller());
   stop_waiting_.push_back(std::move(completion));
   if (ended_) return TellStopped();
   if (stop_waiting_.size() > 1) return;
@@ -309,6 +314,7 @@ void ProducerCore::TellStopped() {
 }
 
 void ProducerCore::Close() {
+  GRID_INVARIANT(IoStrand::Of(io()).IsHeldByCaller());
   if (ended_) return;
   rest_.status = absl::CancelledError("the producer was destroyed");
   GiveUp(absl::OkStatus(), rest_.status);

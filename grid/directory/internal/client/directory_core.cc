@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
+#include "grid/base/invariant.h"
 #include "grid/directory/directory_metrics.h"
 #include "grid/directory/internal/client/directory_watch.h"
 #include "grid/directory/internal/client/held_registration.h"
@@ -107,6 +108,7 @@ std::chrono::milliseconds DirectoryCore::Scaled(std::chrono::milliseconds time) 
 }
 
 void DirectoryCore::Renew() {
+  GRID_INVARIANT(IoStrand::Of(io_).IsHeldByCaller());
   if (stopped_ || options_.client) return;
   if (renewing_) {
     renew_again_ = true;
@@ -140,6 +142,7 @@ LeaseCall DirectoryCore::NextLeaseCall() const {
 
 void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_claimed,
                               absl::StatusOr<LeaseGrant> grant) {
+  GRID_INVARIANT(IoStrand::Of(io_).IsHeldByCaller());
   renewing_ = false;
   if (stopped_) return;
   if (incarnation != incarnation_) return Renew();
@@ -318,6 +321,7 @@ void DirectoryCore::Forget(RetryLoop* loop) { loops_.erase(loop->shared_from_thi
 
 void DirectoryCore::Run(TimePoint deadline, Cancellation& cancellation, RetryLoop::Attempt attempt,
                         RetryLoop::Done finished, bool shares_polling) {
+  GRID_INVARIANT(IoStrand::Of(io_).IsHeldByCaller());
   if (stopped_) return finished(IoGate::StoppedError());
   if (stats_[&DirectoryStats::operations] >= options_.limits.max_operations) {
     ++stats_[&DirectoryStats::operation_limit];
@@ -527,6 +531,7 @@ void DirectoryCore::Deregister(const Name& name, uint64_t epoch, uint64_t reques
 
 absl::StatusOr<Resolution> DirectoryCore::Resolved(const Selector& selector,
                                                    absl::StatusOr<std::vector<Entry>> found) {
+  GRID_INVARIANT(IoStrand::Of(io_).IsHeldByCaller());
   const std::string text = selector.ToString();
   if (found.ok()) {
     const bool complete = backend_->complete();
@@ -612,6 +617,7 @@ std::vector<std::string> DirectoryCore::LimitsReached() const {
 // --- The end ---
 
 void DirectoryCore::EndAll(const absl::Status& why) {
+  GRID_INVARIANT(IoStrand::Of(io_).IsHeldByCaller());
   if (stopped_) return;
   stopped_ = true;
   SetUp(false);

@@ -1,0 +1,13 @@
+#include "grid/base/invariant.h"
+
+#include <cstdio>
+#include <cstdlib>
+
+namespace grid::internal {
+
+void FailInvariant(const char* condition, const char* file, int line) {
+  std::fprintf(stderr, "grid: %s:%d: invariant failed: %s\n", file, line, condition);
+  std::abort();
+}
+
+}  // namespace grid::internal
