@@ -37,10 +37,10 @@ internal::BufferBlock* Buffer::MoveToLargerBlock(size_t capacity) {
 }
 
 void Buffer::Grow(size_t capacity) {
-  // Double within the size class, because a pool with a backlog rounds up only to pages. A buffer that
-  // grows in small steps would then be copied at each.
+  // Take the whole size class for a small step, because a pool with a backlog rounds up only to pages.
+  // The buffer would then be copied at each step.
   if (block_ != nullptr && block_->owner != nullptr && capacity < 2 * size_) {
-    capacity = std::min(2 * size_, BufferPool::CapacityFor(headroom() + capacity) - headroom());
+    capacity = BufferPool::CapacityFor(headroom() + capacity) - headroom();
   }
   internal::BufferBlock* const old = MoveToLargerBlock(capacity);
   if (old != nullptr) internal::ReleaseBlock(old);
