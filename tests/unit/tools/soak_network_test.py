@@ -157,6 +157,7 @@ class SoakTest(unittest.TestCase):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.enterContext(mock.patch("references.ROOT", self.root))
         self.enterContext(mock.patch("references.build_commit"))
+        self.enterContext(mock.patch("references.RELEASES", ["first", "second", "third"]))
         self.enterContext(mock.patch("sys.argv", ["soak", "--network", "1", "--program", __file__]))
         self.enterContext(contextlib.redirect_stdout(io.StringIO()))
 
