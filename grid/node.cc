@@ -347,9 +347,13 @@ absl::Status Node::Prepare() {
         "actors");
   }
   if (choice->kind != internal::DirectoryChoice::Kind::kNone) {
-    auto parts = internal::NodeParts::Make(*manager_, inside_->thread.io(), options,
-                                           *std::move(choice), std::exchange(inside_->kinds, {}),
-                                           /*process=*/nullptr, inside_->program);
+    absl::StatusOr<std::unique_ptr<internal::NodeParts>> parts;
+    // Hold the control thread's strand, because the parts set their timers before that thread starts.
+    IoStrand::Of(inside_->thread.io()).RunNow([&] {
+      parts = internal::NodeParts::Make(*manager_, inside_->thread.io(), options,
+                                        *std::move(choice), std::exchange(inside_->kinds, {}),
+                                        /*process=*/nullptr, inside_->program);
+    });
     if (!parts.ok()) return internal::InNodeOptions(parts.status());
     inside_->parts = *std::move(parts);
     auto& runtime = static_cast<internal::SystemCore&>(inside_->parts->actors().host()).runtime();

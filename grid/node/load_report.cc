@@ -9,7 +9,6 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/base/text_cursor.h"
-#include "grid/loop/io_strand.h"
 
 namespace grid::internal {
 namespace {
@@ -68,7 +67,7 @@ LoadReport::LoadReport(boost::asio::io_context& io, const Manager& manager,
       of_machine_(clock_ == RealClock()),
       traffic_at_(clock_->Now()),
       timer_(io, *clock_, [this] { Tell(); }) {
-  IoStrand::Of(io).RunNow([this] { timer_.Set(clock_->Now()); });
+  timer_.Set(clock_->Now());
 }
 
 double LoadReport::ProcessorsInUse() {
