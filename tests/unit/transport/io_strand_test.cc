@@ -69,7 +69,7 @@ TEST(IoStrandTest, CoroutinesAndTimersComeBackToIt) {
   asio::co_spawn(strand.executor(), coroutine, asio::detached);
   const std::shared_ptr<Clock> clock = RealClock();
   LoopTimer timer(io, *clock, [&] { here += strand.RunningHere() ? 1 : 0; });
-  timer.Set(clock->Now());
+  strand.RunNow([&] { timer.Set(clock->Now()); });
   asio::post(io, BindTo(io, [&] { here += strand.RunningHere() ? 1 : 0; }));
   io.run();
   EXPECT_EQ(here, 4);
