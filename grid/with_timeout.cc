@@ -79,8 +79,9 @@ class TimedOperation : public std::enable_shared_from_this<TimedOperation> {
     co_await asio::this_coro::throw_if_cancelled(false);
   }
   void Cancel(bool by_timeout, asio::cancellation_type type) {
-    // Keep all types, because the operation may ignore a weaker one, and Asio remembers only the last.
     if (!(cancelled_ & asio::cancellation_type::terminal)) expired_ = by_timeout;
+    // Emit the earlier cancellation types again, because Asio keeps only the last signal. A type that
+    // the operation ignores would otherwise undo the timeout.
     cancelled_ |= type;
     if (running_) signal_.emit(cancelled_);
   }

@@ -38,7 +38,7 @@ internal::BufferBlock* Buffer::MoveToLargerBlock(size_t capacity) {
 
 void Buffer::Grow(size_t capacity) {
   // Take the whole size class for a small step, because a pool with a backlog rounds up only to pages.
-  // The buffer would then be copied at each step.
+  // Otherwise each step would copy the whole buffer.
   if (block_ != nullptr && block_->owner != nullptr && capacity < 2 * size_) {
     capacity = BufferPool::CapacityFor(headroom() + capacity) - headroom();
   }

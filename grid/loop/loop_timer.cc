@@ -48,7 +48,7 @@ void LoopTimer::Set(TimePoint at) {
 
 void LoopTimer::Clear() {
   if (state_->alarm != nullptr) return state_->alarm->Clear();
-  // Any thread may destroy a timer that no wait refers to.
+  // Allow any thread while no wait is pending, because no handler can then read the state.
   GRID_INVARIANT(state_.use_count() == 1 || state_->strand.IsHeldByCaller());
   ++state_->setting;
   state_->timer->cancel();
