@@ -103,11 +103,14 @@ if(GRID_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
     # The sloppiness is what precompiled headers need: without it each of their users is a miss.
     set(settings CCACHE_SLOPPINESS=pch_defines,time_macros "CCACHE_BASEDIR=${PROJECT_SOURCE_DIR}"
                  CCACHE_NOHASHDIR=1 "CCACHE_IGNOREOPTIONS=${ignored}")
+    # Hash the headers instead of the preprocessor's output. That output lacks unused macros, so a precompiled
+    # header would keep their old values. The namespace hides entries that were made in the other mode.
+    list(APPEND settings CCACHE_DEPEND=1 CCACHE_NAMESPACE=grid)
     if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
       # Its precompiled header holds the name of the folder, and so does the -include that CMake adds. A
       # constant .sum file stands in for it. That is safe only in depend mode, which hashes every header
       # that went into it.
-      list(APPEND settings CCACHE_PCH_EXTSUM=1 CCACHE_DEPEND=1)
+      list(APPEND settings CCACHE_PCH_EXTSUM=1)
       set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -Xclang -include-pch -Xclang <PCH_FILE>)
     endif()
     set(CMAKE_CXX_COMPILER_LAUNCHER "${CMAKE_COMMAND}" -E env ${settings} "${GRID_CCACHE_PROGRAM}")
