@@ -1,5 +1,7 @@
 #include "grid/testing/simulation.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <condition_variable>
 #include <cstdlib>
@@ -120,6 +122,30 @@ std::vector<std::string> ResetUnsimulated(NodeOptions& options) {
   if (!tls.certificate_file.empty() || !tls.ca_file.empty() || tls.require_client_certificate)
     names.emplace_back("manager.tls");
   return names;
+}
+
+// Resets the options whose files can't be read, and returns those files. A test may share its options
+// with a server, whose files exist only where it is deployed.
+std::vector<std::string> ResetUnreadable(NodeOptions& options) {
+  std::vector<std::string> files;
+  const auto unreadable = [&](const std::string& file) {
+    if (file.empty() || access(file.c_str(), R_OK) == 0) return false;
+    files.push_back(file);
+    return true;
+  };
+  for (std::string* file :
+       {&options.token_file, &options.jwt_secret_file, &options.minio_credentials}) {
+    if (!unreadable(*file)) continue;
+    // Reset the other credentials too, because they need that of the members.
+    *file = options.jwt_audience = options.client_token_file = options.operator_token_file = "";
+    options.manager.client_authenticator = options.manager.operator_authenticator = nullptr;
+  }
+  for (std::string* file :
+       {&options.client_token_file, &options.operator_token_file, &options.access_rules}) {
+    if (unreadable(*file)) file->clear();
+  }
+  std::erase_if(options.dictionaries, unreadable);
+  return files;
 }
 
 bool StepHasEnded(const std::future<absl::Status>& step) {
@@ -301,6 +327,14 @@ void Simulation::Adjust(int node, ManagerOptions& manager) {
     common.log->Log(LogLevel::kWarning,
                     "a Simulation has no TLS and no threads, and ignores these options: " +
                         absl::StrJoin(ignored, ", "));
+  }
+  for (const std::string& file : ResetUnreadable(host.options)) {
+    const std::string text =
+        "a Simulation can't read " + file + ", and ignores the options that need it";
+    common.log->Log(LogLevel::kWarning, text);
+    // Print it too, because a mistyped path would go unnoticed in a captured log.
+    if (host.process == 1 && !ShowsLogs())
+      std::cerr << "grid: node " << node << ": " << text << "\n";
   }
   absl::StatusOr<ManagerOptions> made = grid::internal::MakeManagerOptions(host.options);
   ThrowIfError(made.status());
