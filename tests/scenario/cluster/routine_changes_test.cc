@@ -126,6 +126,40 @@ TEST(NewcomerTest, SeesOwnIncarnationsAndNoDeadMember) {
   }
 }
 
+TEST(NewcomerTest, StartsWithAttributesThatFillTheirLimit) {
+  KindTable kinds;
+  for (int i = 0; i < 16; ++i) {
+    ASSERT_TRUE(kinds
+                    .Add({.path = *Path::Parse(absl::StrCat("app/", std::string(210, 'k'), i)),
+                          .factory = KindFactory([] { return std::unique_ptr<Actor>(); }),
+                          .activation = Activation::OnCall(seconds(0)),
+                          .version = 1,
+                          .revive = true})
+                    .ok());
+  }
+  // Returns the bytes that the directory lists, without the optional attribute.
+  const auto listed_with_zone = [&](size_t zone_bytes) {
+    testing::Simulation simulation({.nodes = 1,
+                                    .node = {.zone = std::string(zone_bytes, 'z')},
+                                    .kinds = [&] { return kinds; }});
+    simulation.RunFor(seconds(20));
+    Attributes listed;
+    simulation.directory(0).Resolve(Selector::Under(*Path::Parse("sys/member")), seconds(1),
+                                    [&](const absl::StatusOr<Resolution>& found) {
+                                      for (const Entry& entry : found.value().entries)
+                                        listed = entry.attributes;
+                                    });
+    simulation.RunFor(seconds(2));
+    listed.erase("grid-incarnation");
+    size_t bytes = 0;
+    for (const auto& [key, value] : listed) bytes += key.size() + value.size();
+    return bytes;
+  };
+  const size_t room = kMaxAttributesBytes - listed_with_zone(1) + 1;
+  for (size_t spare = 0; spare <= 40; spare += 8)
+    EXPECT_EQ(listed_with_zone(room - spare), kMaxAttributesBytes - spare);
+}
+
 TEST(NewcomerTest, TheDirectoryListsAsManyAttributesAsGossipAccepts) {
   testing::Simulation simulation({.nodes = 1});
   simulation.RunFor(seconds(20));
