@@ -182,16 +182,18 @@ TEST_F(TlsAccessTest, ReplacingTheCaKeepsRenewedConnections_AndEndsTheOthers) {
 
   TestCertificates next("next");
   install(cas, ReadWholeFile(pki_.ca_file()) + ReadWholeFile(next.ca_file()));
-  ASSERT_TRUE(WaitUntil([&] { return log_->Count(" are renewed") == 1; }));
+  // Wait for both ends, because each would apply two quick changes as one.
+  const auto applied = [&](size_t changes) {
+    return log_->Count("applied the new content of " + of_server.certificate_file) == changes &&
+           log_->Count(" are renewed") == changes;
+  };
+  ASSERT_TRUE(WaitUntil([&] { return applied(1); }));
   for (const auto& [tls, files] : {std::pair(of_server, next.Issue("server", "IP:127.0.0.1")),
                                    {of_alice, next.Issue("alice", "DNS:nowhere.test")}}) {
     install(tls.key_file, ReadWholeFile(files.key));
     install(tls.certificate_file, ReadWholeFile(files.certificate));
   }
-  ASSERT_TRUE(WaitUntil([&] {
-    return log_->Count("applied the new content of " + of_server.certificate_file) == 2 &&
-           log_->Count(" are renewed") == 2;
-  }));
+  ASSERT_TRUE(WaitUntil([&] { return applied(2); }));
   install(cas, ReadWholeFile(next.ca_file()));
   ASSERT_TRUE(WaitUntil(
       [&] { return server.Connections().size() == 1 && log_->Count(" are renewed") == 3; }));
