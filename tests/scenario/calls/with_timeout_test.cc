@@ -144,6 +144,23 @@ TEST_F(AwaitedStreamTest, WeakerCancellationReachesOnlyAnOperationThatEnablesIt)
   }
 }
 
+TEST_F(AwaitedStreamTest, WeakerCancellationDoesNotUndoTheTimeout) {
+  asio::cancellation_signal cancel;
+  const auto operation = [&]() -> asio::awaitable<absl::Status> {
+    auto first = grid::Sleep(hours(1)), second = grid::Sleep(hours(1));
+    const absl::Status slept = co_await std::move(first);
+    EXPECT_EQ(slept.code(), Code::kCancelled);
+    cancel.emit(asio::cancellation_type::total);
+    co_return co_await std::move(second);
+  };
+  bool ended = false;
+  asio::co_spawn(
+      cluster().io(), WithTotalCancellation(WithTimeout(seconds(1), operation())),
+      asio::bind_cancellation_slot(
+          cancel.slot(), [&](const std::exception_ptr&, const absl::Status&) { ended = true; }));
+  EXPECT_TRUE(cluster().RunUntil([&] { return ended; }, seconds(2)));
+}
+
 TEST_F(AwaitedStreamTest, WriteThatTimesOutWithoutCreditSendsNothing) {
   Stream served;
   const StreamStarter keep = [&](Stream stream, RequestContext&) { served = std::move(stream); };
