@@ -150,6 +150,9 @@ class RequestContext {
   void set_received(TimePoint at) { received_ = at; }
   void set_priority(Priority priority) { priority_ = priority; }
   void set_attachment(const Attachment* attachment) { attachment_ = attachment; }
+  // For the library: the microseconds of the deadline's last millisecond that nested calls may use.
+  uint16_t last_us() const { return last_us_; }
+  void set_last_us(uint16_t last_us) { last_us_ = last_us; }
   // For the runtime, after the handler has finished: what it has put into response_metadata().
   MetadataView added_metadata() const {
     return watchers_.load(std::memory_order_acquire) == nullptr ? MetadataView() : AddedMetadata();
@@ -187,6 +190,7 @@ class RequestContext {
   const Attachment* attachment_ = nullptr;
   CallMeta meta_;
   std::chrono::nanoseconds queue_time_{0};
+  uint16_t last_us_ = 0;
   Priority priority_ = Priority::kDefault;
   std::atomic<bool> cancelled_{false};
   std::atomic<bool> draining_{false};

@@ -5,7 +5,7 @@
 //   co_await node.To("shop/cart/7").With(context).Call(kAdd, item);
 //
 // A nested call inherits:
-//   - the deadline, less the millisecond that a connection may have added by rounding. Its own timeout
+//   - the deadline, less up to 1 ms that a connection may have added by rounding. Its own timeout
 //     or deadline can only shorten it;
 //   - cancellation. It ends with kCancelled if the parent is cancelled while the handler runs. It is
 //     not cancelled when the handler finishes;
@@ -64,9 +64,10 @@ class ParentCall {
 namespace internal {
 // The deadline for the nested calls of a call that came over a connection. Its sender has rounded the
 // time up to whole milliseconds, so a circle of quick hops would otherwise never expire.
-inline Inheritance::TimePoint BeforeRounding(Inheritance::TimePoint deadline) {
-  return deadline == Inheritance::TimePoint::max() ? deadline
-                                                   : deadline - std::chrono::milliseconds(1);
+// `last_us`: the microseconds of the last millisecond that the sender really had, as far as known.
+inline Inheritance::TimePoint BeforeRounding(Inheritance::TimePoint deadline, int last_us) {
+  if (deadline == Inheritance::TimePoint::max() || last_us >= 1000) return deadline;
+  return deadline - std::chrono::microseconds(1000 - last_us);
 }
 }  // namespace internal
 

@@ -216,7 +216,7 @@ class Stream {
   void Cancel();
   // Handler's end, for a StreamStarter (other handlers return the status instead): ends the stream
   // after what was written. An error reaches the caller as that of a SingleFunction does. It
-  // aborts a write that awaits credit, if the server drains or the caller's side is still open.
+  // aborts a write that awaits credit, if the caller's side is still open, or after 1 s during a drain.
   void Finish(absl::Status status);
 
   // Handler's end: the payload that opened the stream; may be nil. Valid as long as this handle.

@@ -71,6 +71,9 @@ struct ExtensionFields {
   uint64_t payload_bytes = 0;     // key 20
   // unchecked. On a Split: its tail has no checksum.
   bool unchecked = false;  // key 21
+  // meta. On Request and ConnectMux: the microseconds of the deadline's last millisecond that nested
+  // calls may use. Left out if the block is full.
+  uint16_t last_us = 0;  // key 22
 };
 
 class ExtensionBlock {

@@ -162,8 +162,10 @@ class IsolatedActor final : public Actor {
 
   // Until the actor there can take the next letter. The answer may come later.
   asio::awaitable<void> HandOn(Letter& letter, ActorContext&) {
-    IsolatedFrame frame{
-        .time = ToWire(letter.deadline), .type_bytes = letter.type_bytes, .nil = letter.nil_body};
+    IsolatedFrame frame{.time = ToWire(letter.deadline),
+                        .type_bytes = letter.type_bytes,
+                        .last_us = letter.sender->last_us,
+                        .nil = letter.nil_body};
     SetCaller(letter.sender->process, frame);
     if (letter.sender->actor.has_value()) frame.actor = letter.sender->actor->text();
     frame.published = WirePublication(letter.sender->publication);

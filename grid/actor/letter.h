@@ -61,6 +61,8 @@ struct Sender {
   Priority priority = Priority::kDefault;  // inherited from a parent call
   // The publication goes to all subscribers, and not to one of each group. Not set for isolated actors.
   bool for_all = false;
+  uint16_t last_us =
+      1000;  // for the library, as RequestContext::last_us; a local message is not rounded
 };
 
 // The result that the sender gets: a response, or an error with its delivery class.

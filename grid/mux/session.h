@@ -123,6 +123,9 @@ struct StreamArgs {
 
 class Session {
  public:
+  // A call with at most this time left states it in microseconds. Others can spare a millisecond.
+  static constexpr std::chrono::milliseconds kShortCall{10};
+
   // `handlers`, `pool`, `counters` and `host` must outlive the session.
   Session(const SessionConfig& config, const HandlerTable& handlers, BufferPool& pool,
           SessionCounters& counters, SessionHost& host, TimePoint now);
@@ -509,7 +512,12 @@ class Session {
     return (spoken.meta != 0 && !meta.empty()) || handler > UINT8_MAX ||
            (spoken.fragments != 0 && priority != Priority::kDefault);
   }
-  // The most that its block adds.
+  // Its ExtensionFields::last_us.
+  uint16_t LastUs(TimePoint deadline) const {
+    return deadline > now_ + kShortCall ? 0 : LastUsOfShortCall(deadline);
+  }
+  uint16_t LastUsOfShortCall(TimePoint deadline) const;
+  // The most bytes that the block of a Request or ConnectMux adds.
   size_t BlockBytes(const CallMeta& meta) const {
     const size_t metadata = meta.metadata.bytes().size();
     const bool large = metadata > Metadata::kSmallBytes && config_.extensions.meta >= kMetaLarge;

@@ -166,9 +166,12 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   mux->priority = args.priority;
   if (args.ordered)
     output_.set_line(OutputQueue::LineOf(args.handler, args.subroute, args.priority));
-  mux->opening = extended ? PushOpening(message, args.priority, args.payload, args.compressed,
-                                        args.meta, {.fingerprint = args.fingerprint})
-                          : PushPayload(message, args.priority, args.payload, args.compressed);
+  const uint16_t last_us = LastUs(args.deadline);
+  mux->opening =
+      extended || last_us != 0
+          ? PushOpening(message, args.priority, args.payload, args.compressed, args.meta,
+                        {.fingerprint = extended ? args.fingerprint : 0, .last_us = last_us})
+          : PushPayload(message, args.priority, args.payload, args.compressed);
   if (args.ordered) output_.set_line(std::nullopt);
   output_.SetDeadline(mux->opening, {id, true}, args.deadline, now);
   return id;
@@ -358,7 +361,10 @@ void Session::OnRequest(const Message& message, const HandlerEntry* entry) {
                          .priority = AnswerPriority(*entry),
                          .compressed = CompressedIn(message),
                          .entry = entry};
-  if (inbound_.has_fields && !TakeMeta(message, &request.meta)) return;
+  if (inbound_.has_fields) {
+    if (!TakeMeta(message, &request.meta)) return;
+    request.last_us = inbound_.fields.last_us;
+  }
   CountedCall counted = BeginServed(*entry, BytesIn(message), request.meta);
   request.counted = &counted;
   RunningRequest* running = nullptr;

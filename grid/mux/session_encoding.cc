@@ -81,6 +81,17 @@ OutputQueue::Ticket Session::PushOpening(Message& message, Priority priority, Pa
   return PushPayload(message, priority, payload, compressed, &fields);
 }
 
+uint16_t Session::LastUsOfShortCall(TimePoint deadline) const {
+  // Require fragments, because otherwise a block counts against the payload's limit.
+  if (deadline <= now_ || config_.extensions.meta == 0 || config_.extensions.fragments == 0)
+    return 0;
+  // Charge each hop a part of the time, so that a circle of instant handlers expires within 80 hops.
+  const Duration hop = std::max<Duration>((deadline - now_) / 16, std::chrono::microseconds(25));
+  const Duration last =
+      deadline - now_ - std::chrono::milliseconds(RemainingMs(deadline, now_) - 1);
+  return last > hop ? static_cast<uint16_t>((last - hop) / std::chrono::microseconds(1)) : 0;
+}
+
 // Of the message being processed, which has a block. False when it can't be read: the message was
 // refused.
 bool Session::TakeMeta(const Message& message, CallMeta* meta) {

@@ -86,7 +86,7 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
     message.flags |= kFlagSubroute;
     message.subroute = args.subroute->bytes.data();
   }
-  ExtensionFields fields{.fingerprint = args.fingerprint};
+  ExtensionFields fields{.fingerprint = args.fingerprint, .last_us = LastUs(args.deadline)};
   if (credits) {
     share_.OpenWindow(mux->receive, args.window, now_);
     AddWindow(mux->receive, &fields);
@@ -160,7 +160,8 @@ void Session::OnConnectMux(const Message& message) {
     Push(ack, mux->priority);
   }
   MeasureRoundTrip();
-  const InboundStream stream{mux, deadline, message.payload, mux->received_eof, meta};
+  InboundStream stream{mux, deadline, message.payload, mux->received_eof, meta};
+  if (inbound_.has_fields) stream.last_us = inbound_.fields.last_us;
   StreamSink* sink = host_.OnStream(*entry, stream);
   // The handler may have finished already, and its mux be gone.
   server = serving_.Find(message.mux_id);

@@ -588,7 +588,7 @@ void Link::StartCall(CallArgs&& args, const Compression& compression, ReplyHandl
     args.compressed = packed.compressed;
   }
   PendingCall* const call = handler.Release();
-  const absl::StatusOr<uint64_t> started = session_.StartCall(args, call, Now());
+  const absl::StatusOr<uint64_t> started = session_.StartCall(args, call, NowFor(args.deadline));
   if (!started.ok()) return FailLater(home(), ReplyHandler::Of(call), started.status());
   if (cancellation != nullptr) cancellation->mux_id = *started;
   Changed();
@@ -677,6 +677,7 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
                            &context_.server_interceptors);
     if (!request.meta.empty()) context.set_meta(request.meta);
     context.set_received(Now());
+    context.set_last_us(request.last_us);
     context.set_priority(request.priority);
     context.set_attachment(session_.attachment());
     absl::StatusOr<Buffer> result = internal::RunHandler(

@@ -147,6 +147,11 @@ class Link final : public std::enable_shared_from_this<Link>,
   const Activity& activity() const { return activity_; }
   // Loop thread. During an event the time when it began: the clock is read once for many messages.
   TimePoint Now() const { return in_event_ ? now_ : context_.clock->Now(); }
+  // As Now, for starting a call. Reads the clock for a short one, so that its parent's work counts.
+  TimePoint NowFor(TimePoint deadline) {
+    if (in_event_ && deadline <= now_ + Session::kShortCall) now_ = context_.clock->Now();
+    return Now();
+  }
   // Whether the present event may start another call of a line, or should let other events run.
   bool EventHasTimeLeft() const {
     return context_.clock->Now() - event_began_ < InlineBudget::kMost;

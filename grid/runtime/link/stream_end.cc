@@ -117,7 +117,7 @@ void StreamEnd::Open(const std::shared_ptr<Link>& link, const OutgoingStream& ou
        .meta = out.meta.view(),
        .fingerprint = out.handler.fingerprint(),
        .of_library = out.handler.of_library()},
-      this, link->Now());
+      this, link->NowFor(out.deadline));
   if (!mux.ok()) {
     const std::shared_ptr<StreamEnd> keep = shared_from_this();
     return Fail(mux.status());
@@ -208,14 +208,29 @@ void StreamEnd::Finish(absl::Status status) {
 
 void StreamEnd::FinishAfterWrites(Session* session, StreamMux* mux, absl::Status status) {
   if (mux == nullptr) return FinishNow(session, mux, status);
-  // Abort a blocked write if its credit may never come: a caller that still writes may never read, and
-  // one that has paused must not hold up a drain. Accepted messages have their credit.
-  if (blocked_write_.has_value() && !status.ok() && (!mux->received_eof || draining())) {
-    FinishBlockedWrite(absl::AbortedError("the handler has ended the stream with an error"));
-  }
+  // Abort a blocked write, because a caller that still writes may never read. Accepted messages have
+  // their credit.
+  if (blocked_write_.has_value() && !status.ok() && !mux->received_eof) AbortBlockedWrite();
   if (SendOutbox(session, mux) && !blocked_write_.has_value())
     return FinishNow(session, mux, status);
   finish_after_write_ = std::move(status);
+  if (draining()) WatchLastWrite();
+}
+
+void StreamEnd::WatchLastWrite() {
+  if (!finish_after_write_.has_value() || finish_after_write_->ok()) return;
+  was_sendable_ = false;
+  const auto check = [](StreamEnd& self, Session* session, StreamMux* mux) {
+    if (mux == nullptr || !self.blocked_write_.has_value()) return;
+    if (self.was_sendable_ || mux->waits_for_output) return self.WatchLastWrite();
+    self.AbortBlockedWrite();
+    self.AfterWrite(session, mux);
+  };
+  After(kReaderHungAfter, internal::IfAlive(this, &StreamEnd::Run, check));
+}
+
+void StreamEnd::AbortBlockedWrite() {
+  FinishBlockedWrite(absl::AbortedError("the handler has ended the stream with an error"));
 }
 
 void StreamEnd::FinishNow(Session* session, StreamMux* mux, const absl::Status& status) {
@@ -267,6 +282,7 @@ void StreamEnd::OnDrain(absl::AnyInvocable<void()> callback) {
 }
 
 void StreamEnd::OnDraining() {
+  if (!draining()) WatchLastWrite();
   // A callback may end the stream.
   const std::shared_ptr<StreamEnd> keep = shared_from_this();
   std::vector<absl::AnyInvocable<void()>> callbacks;
@@ -277,10 +293,6 @@ void StreamEnd::OnDraining() {
   }
   for (auto& callback : callbacks) internal::RunCallback(nullptr, callback);
   if (is_handler()) context_->Drain();
-  if (!finish_after_write_.has_value()) return;
-  Run([](StreamEnd& self, Session* session, StreamMux* mux) {
-    if (mux != nullptr) self.FinishAfterWrites(session, mux, *self.finish_after_write_);
-  });
 }
 
 void StreamEnd::SetEnd(const absl::Status& status) {

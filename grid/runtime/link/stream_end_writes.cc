@@ -241,6 +241,7 @@ void StreamEnd::ExpireWrite(uint64_t number) {
 }
 
 void StreamEnd::OnSendable() {
+  was_sendable_ = true;
   Session* session;
   {
     std::lock_guard lock(mutex_);

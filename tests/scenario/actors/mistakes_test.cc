@@ -153,9 +153,10 @@ TEST_F(ActorMistakesTest, CallThatActorsForwardInACircleExpires) {
           node, node == 0 ? "app/news/0" : kName);
   }
   EXPECT_THAT(Ask(milliseconds(50)), HasSubstr("DEADLINE_EXCEEDED"));
-  simulation_.RunFor(milliseconds(100));
+  simulation_.RunFor(seconds(5));
   EXPECT_GT(events_.size(), 10u);
-  EXPECT_LE(events_.size(), 50u);
+  // A hop costs 1 ms, and the last 10 ms allow up to 80 hops.
+  EXPECT_LE(events_.size(), 40u + 80u);
 }
 
 TEST_F(ActorMistakesTest, CallToAnUnhostedKindNamesHostAddedKinds) {
@@ -196,10 +197,29 @@ TEST(KitMistakesTest, FailedStartCanBeRead) {
   EXPECT_THAT(cluster.LogText(), HasSubstr("client = true"));
   const auto start = [] {
     const testing::Simulation simulation({.adjust = [](int node, NodeOptions& options) {
-      if (node == 1) options.access_rules = "/missing-rules";
+      if (node == 1) options.without = {"no-such-extension"};
     }});
   };
-  EXPECT_THAT(start, ::testing::ThrowsMessage<std::runtime_error>(HasSubstr("/missing-rules")));
+  EXPECT_THAT(start, ::testing::ThrowsMessage<std::runtime_error>(HasSubstr("no-such-extension")));
+}
+
+TEST(KitMistakesTest, SimulationRunsWithoutTheFilesOfADeployment_AndNamesThem) {
+  const std::string file = "/missing/file";
+  const std::vector<NodeOptions> cases = [&] {
+    std::vector<NodeOptions> all(6);
+    all[0].token_file = all[0].client_token_file = file;
+    all[1].jwt_secret_file = file;
+    all[1].jwt_audience = "shop";
+    all[2].minio_credentials = all[3].operator_token_file = all[4].access_rules = file;
+    all[5].dictionaries = {file};
+    return all;
+  }();
+  for (const NodeOptions& options : cases) {
+    testing::Simulation simulation({.nodes = 2, .node = options});
+    simulation.RunFor(seconds(5));
+    EXPECT_EQ(simulation.cluster().Peer(0, 1).state(), ConnectionState::kConnected);
+    EXPECT_EQ(simulation.cluster().log(1).Count("can't read " + file), 1u);
+  }
 }
 
 TEST(KitMistakesTest, SimulationAppliesOrLogsTheAdjustedOptions) {

@@ -155,6 +155,21 @@ TEST_P(NestedCallsTest, InheritsDeadlinePriorityTraceAndMetadata) {
                                                                                 : " hop=2 id=7"));
 }
 
+TEST_P(NestedCallsTest, ShortCallLosesOnlyASixteenthAtEachHop) {
+  // Let the actor respond to a first call, so that the second needs no lookup.
+  CallOuter({.timeout = seconds(25)});
+  CallInner();
+  cluster().RunFor(seconds(30));
+  context_ = nullptr;
+  seen_ = {};
+  CallOuter({.deadline = cluster().Now() + microseconds(768)});
+  EXPECT_EQ(context_->deadline() - context_->received(), milliseconds(1));
+  EXPECT_EQ(context_->ForNestedCall().deadline - context_->received(), microseconds(720));
+  CallInner();
+  ASSERT_TRUE(cluster().RunUntil([&] { return seen_.deadline != TimePoint(); }, seconds(1)));
+  EXPECT_EQ(seen_.deadline - cluster().Now(), microseconds(675));
+}
+
 TEST_P(NestedCallsTest, WhereSpansAreExported_TheHandlersSpanIsTheParent) {
   const TraceContext outer = *TraceContext::Parse(kOuterTrace);
   uint64_t span = 0;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "tests/sanitized.h"
+#include "tests/scenario/run_timed.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid {
@@ -72,6 +73,65 @@ TEST_P(DrainTest, AtItsLimitItNamesTheRunningHandlers) {
   ASSERT_TRUE(cluster().RunUntil([&] { return stopped_ > 0 && hung.done(); }, seconds(10)));
   EXPECT_EQ(cluster().log(1).Count("it has waited for handler 101 (1 call)"), 1u);
 }
+
+// A handler whose write awaits credit, and the caller of its stream.
+class DrainedWriteTest : public ScenarioTest, public ::testing::WithParamInterface<bool> {
+ protected:
+  void SetUp() override {
+    MakeAndStart();
+    const StreamStarter keep = [this](Stream stream, RequestContext&) {
+      served_ = std::move(stream);
+    };
+    ASSERT_TRUE(cluster().manager(1).RegisterStream({.id = kUntilDrained}, keep).ok());
+    caller_ = cluster().Peer(0, 1).OpenStream(kUntilDrained, {}, {}).value();
+    cluster().RunFor(seconds(1));
+    for (last_ = absl::OkStatus(); last_.has_value(); ++writes_) {
+      ASSERT_TRUE(last_->ok());
+      last_.reset();
+      served_.Write(AsBytes("record"), [this](const absl::Status& status) { last_ = status; });
+      cluster().RunFor(milliseconds(10));
+    }
+    for (const bool finish : {GetParam(), !GetParam()}) {
+      if (finish) served_.Finish(absl::UnavailableError("moved"));
+      if (!finish) cluster().manager(1).Drain(hours(1), [this] { stopped_ = true; });
+      cluster().RunFor(milliseconds(10));
+    }
+  }
+  void TearDown() override {
+    EXPECT_TRUE(cluster().RunUntil([this] { return stopped_; }, seconds(5)));
+    served_ = {};
+    caller_ = {};
+    ScenarioTest::TearDown();
+  }
+  int ReadAll() {
+    for (int count = 0;; ++count) {
+      const ReadResult read = RunTimed(cluster(), seconds(5), caller_.Read());
+      if (read.ok() && read->has_value()) continue;
+      EXPECT_EQ(read.status().message(), "moved");
+      return count;
+    }
+  }
+
+  Stream served_, caller_;
+  int writes_ = 0;
+  std::optional<absl::Status> last_;
+  bool stopped_ = false;
+};
+
+TEST_P(DrainedWriteTest, ArrivesAfterAShortPause) {
+  cluster().RunFor(milliseconds(900));
+  EXPECT_EQ(ReadAll(), writes_);
+  EXPECT_EQ(last_, absl::OkStatus());
+}
+
+TEST_P(DrainedWriteTest, IsAbortedAfterALongPause) {
+  cluster().RunFor(milliseconds(1100));
+  EXPECT_TRUE(stopped_);
+  EXPECT_TRUE(absl::IsAborted(last_.value_or(absl::OkStatus())));
+  EXPECT_EQ(ReadAll(), writes_ - 1);
+}
+
+INSTANTIATE_TEST_SUITE_P(FinishFirst, DrainedWriteTest, ::testing::Bool());
 
 TEST_P(DrainTest, WhatRunsFinishes_AndIsTold) {
   ReplyProbe slow("slow"), told("told");

@@ -32,14 +32,16 @@ std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
                   .actor = arrived.from,
                   .publication = arrived.publication,
                   .priority = context.priority(),
-                  .for_all = arrived.header.for_all && arrived.publication.has_value()};
+                  .for_all = arrived.header.for_all && arrived.publication.has_value(),
+                  .last_us = context.last_us()};
     if (!context.meta().empty()) {
       sender.meta = std::make_shared<const KeptCallMeta>(context.meta());
     }
     return std::make_shared<const Sender>(std::move(sender));
   };
   if (arrived.from.has_value() || arrived.publication.has_value() || !context.meta().empty() ||
-      process.connection == 0 || context.priority() != Priority::kDefault) {
+      process.connection == 0 || context.priority() != Priority::kDefault ||
+      context.last_us() != 0) {
     return make();
   }
   thread_local std::array<std::shared_ptr<const Sender>, 64> senders;

@@ -241,7 +241,8 @@ class IsolatedMain {
     auto sender = std::make_shared<Sender>(
         Sender{.process = CallerOf(frame),
                .publication = PublicationFrom(frame.published).value_or(std::nullopt),
-               .meta = MetaOf(frame)});
+               .meta = MetaOf(frame),
+               .last_us = frame.last_us});
     if (!frame.actor.empty()) sender->actor = *Name::Parse(frame.actor);
     ReplyToken reply = ReplyTo([this, letter](LetterOutcome outcome) {
       letter->SetAnswered();

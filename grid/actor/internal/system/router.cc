@@ -245,9 +245,7 @@ void Router::SendMany(Peer& peer, const std::vector<Target>& targets, const Enco
   const auto fail = [&](const absl::Status& why) {
     for (const auto& sink : sinks) sink->Complete(why);
   };
-  const auto left =
-      std::chrono::ceil<std::chrono::milliseconds>(message.deadline - runtime_->clock->Now());
-  if (left.count() <= 0) {
+  if (message.deadline <= runtime_->clock->Now()) {
     return fail(NotSent(absl::DeadlineExceededError("the deadline has passed")));
   }
   absl::StatusOr<Buffer> payload = EncodeDelivery(targets, message, peer.pool());
@@ -261,11 +259,11 @@ void Router::SendMany(Peer& peer, const std::vector<Target>& targets, const Enco
   }
   absl::StatusOr<Stream> stream = peer.OpenStream(kActorDeliverMany, nullptr, payload->view(),
                                                   {.out_capacity = kDeliverManyCapacity,
-                                                   .timeout = left,
                                                    .priority = message.priority(),
                                                    .trace = meta.trace,
                                                    .metadata = meta.metadata,
-                                                   .trace_state = meta.trace_state});
+                                                   .trace_state = meta.trace_state,
+                                                   .deadline = message.deadline});
   if (!stream.ok()) return fail(stream.status());
   std::make_shared<RemoteCalls>(*std::move(stream), std::move(sinks))->Start();
 }
