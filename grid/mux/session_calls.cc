@@ -167,6 +167,8 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   if (args.ordered)
     output_.set_line(OutputQueue::LineOf(args.handler, args.subroute, args.priority));
   const uint16_t last_us = LastUs(args.deadline);
+  // Omit the fingerprint if only last_us needs the block, so that a timeout never decides whether the
+  // peer checks it.
   mux->opening =
       extended || last_us != 0
           ? PushOpening(message, args.priority, args.payload, args.compressed, args.meta,

@@ -82,7 +82,8 @@ OutputQueue::Ticket Session::PushOpening(Message& message, Priority priority, Pa
 }
 
 uint16_t Session::LastUsOfShortCall(TimePoint deadline) const {
-  // Require fragments, because otherwise a block counts against the payload's limit.
+  // Omit the key without `fragments`, because the extension block would then take room from the
+  // payload, and a call of the largest size would fail.
   if (deadline <= now_ || config_.extensions.meta == 0 || config_.extensions.fragments == 0)
     return 0;
   // Charge each hop a part of the time, so that a circle of instant handlers expires within 80 hops.

@@ -136,7 +136,8 @@ std::vector<std::string> ResetUnreadable(NodeOptions& options) {
   for (std::string* file :
        {&options.token_file, &options.jwt_secret_file, &options.minio_credentials}) {
     if (!unreadable(*file)) continue;
-    // Reset the other credentials too, because they need that of the members.
+    // Reset the credentials of clients and operators too, because a node rejects those options if
+    // members have no credential.
     *file = options.jwt_audience = options.client_token_file = options.operator_token_file = "";
     options.manager.client_authenticator = options.manager.operator_authenticator = nullptr;
   }
@@ -332,7 +333,7 @@ void Simulation::Adjust(int node, ManagerOptions& manager) {
     const std::string text =
         "a Simulation can't read " + file + ", and ignores the options that need it";
     common.log->Log(LogLevel::kWarning, text);
-    // Print it too, because a mistyped path would go unnoticed in a captured log.
+    // Also print the warning, because a mistyped path would go unnoticed in the captured log.
     if (host.process == 1 && !ShowsLogs())
       std::cerr << "grid: node " << node << ": " << text << "\n";
   }

@@ -211,7 +211,7 @@ json::object ExplainExtension(BytesView block) {
   add("AttachmentBytes", fields.attachment_bytes);
   add("PayloadBytes", fields.payload_bytes);
   if (fields.unchecked) out["Unchecked"] = true;
-  if (fields.last_us != 0) out["LastUS"] = fields.last_us;
+  add("LastUS", fields.last_us);
   return out;
 }
 

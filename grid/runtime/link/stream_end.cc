@@ -208,8 +208,8 @@ void StreamEnd::Finish(absl::Status status) {
 
 void StreamEnd::FinishAfterWrites(Session* session, StreamMux* mux, absl::Status status) {
   if (mux == nullptr) return FinishNow(session, mux, status);
-  // Abort a blocked write, because a caller that still writes may never read. Accepted messages have
-  // their credit.
+  // Abort a blocked write if the caller's side is still open, because that caller may never read and
+  // grant credit. Messages that Write has already accepted are still sent.
   if (blocked_write_.has_value() && !status.ok() && !mux->received_eof) AbortBlockedWrite();
   if (SendOutbox(session, mux) && !blocked_write_.has_value())
     return FinishNow(session, mux, status);
