@@ -39,7 +39,6 @@
 #include "grid/options.h"
 #include "grid/peer_watch.h"
 #include "grid/stats.h"
-#include "handlers/internal/dropped_result.h"
 #include "handlers/registrar.h"
 
 namespace grid {
@@ -128,12 +127,8 @@ class Manager final : public Registrar {
   absl::Status Disconnect(uint64_t connection);
   // Calls `function` whenever a peer or a client connects or disconnects (peer_watch.h). It first
   // gets kConnected for each open connection. Before or after Start.
+  // Pass a plain function: a coroutine would never run.
   PeerWatch WatchPeers(std::function<void(const PeerEvent&)> function) const;
-  template <internal::CoroutineOf<const PeerEvent&> Coroutine>
-  PeerWatch WatchPeers(Coroutine function) const {
-    internal::WarnIfCoroutine<Coroutine, const PeerEvent&>();
-    return WatchPeers(std::function<void(const PeerEvent&)>(std::move(function)));
-  }
 
   // The connection to `host`: a peer, a client that is connected, or our own name. For any other
   // host, a handle whose calls fail with kNotFound.

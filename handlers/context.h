@@ -19,7 +19,6 @@
 #include "handlers/call_meta.h"
 #include "handlers/handler_id.h"
 #include "handlers/identity.h"
-#include "handlers/internal/dropped_result.h"
 #include "handlers/parent_call.h"
 #include "handlers/priority.h"
 #include "serialization/attachment.h"
@@ -119,23 +118,15 @@ class RequestContext {
   // the handler. It never runs after the response, which waits for it: do not respond under a mutex
   // that it takes. It may still run after a worker's function has returned, so it must not refer to that
   // function's local variables.
+  // Pass a plain function: a coroutine would never run.
   void OnCancel(absl::AnyInvocable<void()> callback);
-  template <internal::CoroutineOf<> Coroutine>
-  void OnCancel(Coroutine callback) {
-    internal::WarnIfCoroutine<Coroutine>();
-    OnCancel(absl::AnyInvocable<void()>(std::move(callback)));
-  }
 
   // True once this server has begun to drain (Manager::Drain). The call goes on, but should finish
   // before the drain does. The handler of an endless stream should end it now.
   bool draining() const { return draining_.load(std::memory_order_acquire); }
   // Runs `callback` once when the server begins to drain; otherwise like OnCancel.
+  // Pass a plain function: a coroutine would never run.
   void OnDrain(absl::AnyInvocable<void()> callback);
-  template <internal::CoroutineOf<> Coroutine>
-  void OnDrain(Coroutine callback) {
-    internal::WarnIfCoroutine<Coroutine>();
-    OnDrain(absl::AnyInvocable<void()>(std::move(callback)));
-  }
 
   // For the library's own handlers: the server's interceptors; may be null.
   const internal::InterceptorChain* interceptors() const { return interceptors_; }
@@ -150,9 +141,9 @@ class RequestContext {
   void set_received(TimePoint at) { received_ = at; }
   void set_priority(Priority priority) { priority_ = priority; }
   void set_attachment(const Attachment* attachment) { attachment_ = attachment; }
-  // For the library: the microseconds of the deadline's last millisecond that nested calls may use.
-  uint16_t last_us() const { return last_us_; }
-  void set_last_us(uint16_t last_us) { last_us_ = last_us; }
+  // For the library: the microseconds that nested calls subtract from the deadline.
+  uint16_t excess_us() const { return excess_us_; }
+  void set_excess_us(uint16_t excess_us) { excess_us_ = excess_us; }
   // For the runtime, after the handler has finished: what it has put into response_metadata().
   MetadataView added_metadata() const {
     return watchers_.load(std::memory_order_acquire) == nullptr ? MetadataView() : AddedMetadata();
@@ -190,7 +181,7 @@ class RequestContext {
   const Attachment* attachment_ = nullptr;
   CallMeta meta_;
   std::chrono::nanoseconds queue_time_{0};
-  uint16_t last_us_ = 0;
+  uint16_t excess_us_ = 0;
   Priority priority_ = Priority::kDefault;
   std::atomic<bool> cancelled_{false};
   std::atomic<bool> draining_{false};

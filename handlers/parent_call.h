@@ -20,6 +20,7 @@
 
 #include <chrono>
 #include <concepts>
+#include <cstdint>
 #include <memory>
 
 #include "handlers/call_meta.h"
@@ -62,12 +63,12 @@ class ParentCall {
 };
 
 namespace internal {
-// The deadline for the nested calls of a call that came over a connection. Its sender has rounded the
-// time up to whole milliseconds, so a circle of quick hops would otherwise never expire.
-// `last_us`: the microseconds of the last millisecond that the sender really had, as far as known.
-inline Inheritance::TimePoint BeforeRounding(Inheritance::TimePoint deadline, int last_us) {
-  if (deadline == Inheritance::TimePoint::max() || last_us >= 1000) return deadline;
-  return deadline - std::chrono::microseconds(1000 - last_us);
+// The wire rounds a timeout up to whole milliseconds, and so adds at most this excess.
+inline constexpr uint16_t kMaxExcessUs = 1000;
+// The deadline for nested calls. With the excess, a circle of quick hops would never expire.
+inline Inheritance::TimePoint WithoutExcess(Inheritance::TimePoint deadline, uint16_t excess_us) {
+  if (deadline == Inheritance::TimePoint::max()) return deadline;
+  return deadline - std::chrono::microseconds(excess_us);
 }
 }  // namespace internal
 

@@ -33,7 +33,6 @@
 #include "absl/status/statusor.h"
 #include "handlers/completion.h"
 #include "handlers/context.h"
-#include "handlers/internal/dropped_result.h"
 #include "handlers/operation.h"
 #include "handlers/stream_window.h"
 #include "serialization/buffer.h"
@@ -216,7 +215,8 @@ class Stream {
   void Cancel();
   // Handler's end, for a StreamStarter (other handlers return the status instead): ends the stream
   // after what was written. An error reaches the caller as that of a SingleFunction does. It
-  // aborts a write that awaits credit, if the caller's side is still open, or after 1 s during a drain.
+  // aborts a write that awaits credit, if the caller's side is still open. Otherwise that write is
+  // sent first; during a drain, without waiting for the caller to read (grid/docs/streams.md).
   void Finish(absl::Status status);
 
   // Handler's end: the payload that opened the stream; may be nil. Valid as long as this handle.
@@ -229,12 +229,8 @@ class Stream {
   // Runs `callback` once when the drain begins, on the connection's I/O thread (do not block
   // there), or inside OnDrain if it has begun. The callback is dropped when the stream ends first.
   // It must not throw, and may still be running when the stream has ended.
+  // Pass a plain function: a coroutine would never run.
   void OnDrain(absl::AnyInvocable<void()> callback);
-  template <internal::CoroutineOf<> Coroutine>
-  void OnDrain(Coroutine callback) {
-    internal::WarnIfCoroutine<Coroutine>();
-    OnDrain(absl::AnyInvocable<void()>(std::move(callback)));
-  }
 
   explicit operator bool() const { return backend_ != nullptr; }
 

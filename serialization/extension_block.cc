@@ -32,7 +32,7 @@ enum Key : uint8_t {
   kAttachmentBytes,
   kPayloadBytes,
   kUnchecked,
-  kLastUs,
+  kNestedUs,
 };
 
 template <typename T>
@@ -87,8 +87,8 @@ MsgpackError ReadValue(MsgpackReader& in, uint64_t key, ExtensionFields* fields)
       return ReadField(in, &fields->payload_bytes);
     case kUnchecked:
       return in.ReadBool(&fields->unchecked);
-    case kLastUs:
-      return ReadField(in, &fields->last_us);
+    case kNestedUs:
+      return ReadField(in, &fields->nested_us);
     default:
       return in.Skip();
   }
@@ -162,7 +162,7 @@ bool ExtensionBlock::Write(const ExtensionFields& fields) {
   out.AddUint(kAttachmentBytes, fields.attachment_bytes);
   out.AddUint(kPayloadBytes, fields.payload_bytes);
   out.AddTrue(kUnchecked, fields.unchecked);
-  if (out.end() + 4 <= bytes_.data() + kMaxExtensionBytes) out.AddUint(kLastUs, fields.last_us);
+  if (out.end() + 4 <= bytes_.data() + kMaxExtensionBytes) out.AddUint(kNestedUs, fields.nested_us);
   const auto usual = static_cast<size_t>(out.end() - bytes_.data());
   out.AddStr(kTracestate, fields.tracestate);
   if (!small) out.AddBin(kMetadata, fields.metadata);

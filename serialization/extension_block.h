@@ -40,6 +40,7 @@ struct ExtensionFields {
   uint32_t grant_messages = 0;  // key 1
   uint64_t grant_bytes = 0;     // key 2
   // credits. On ConnectMux and AckMux: how much the other end may send before the first grant.
+  // On UnblockClMux: the credit that the handler requests for its last write.
   uint32_t window_messages = 0;  // key 3
   uint64_t window_bytes = 0;     // key 4
   // fragments. Bytes of the payload in earlier fragments; whether others follow.
@@ -71,9 +72,9 @@ struct ExtensionFields {
   uint64_t payload_bytes = 0;     // key 20
   // unchecked. On a Split: its tail has no checksum.
   bool unchecked = false;  // key 21
-  // meta. On Request and ConnectMux: the microseconds of the deadline's last millisecond that nested
-  // calls may use. Left out if the block is full.
-  uint16_t last_us = 0;  // key 22
+  // Any extension. On Request and ConnectMux: the microseconds that nested calls may use, plus 1, because
+  // 0 is not written. Left out if the block is full.
+  uint16_t nested_us = 0;  // key 22
 };
 
 class ExtensionBlock {

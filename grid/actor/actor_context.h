@@ -110,12 +110,8 @@ class ActorContext {
   bool cancelled() const;      // the sender no longer waits for the answer
   // `callback` runs on the thread that cancels; see Cancellation::OnCancel. Dropped when the
   // handler has finished.
+  // Pass a plain function: a coroutine would never run.
   void OnCancel(absl::AnyInvocable<void()> callback);
-  template <internal::CoroutineOf<> Coroutine>
-  void OnCancel(Coroutine callback) {
-    internal::WarnIfCoroutine<Coroutine>();
-    OnCancel(absl::AnyInvocable<void()>(std::move(callback)));
-  }
 
   // Timers run `function` on the actor. Once: after `delay`. Every: each `period`, without drift;
   // missed runs are skipped. AfterEach: after `pause`, and again `pause` after the end of each

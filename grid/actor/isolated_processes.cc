@@ -164,7 +164,7 @@ class IsolatedActor final : public Actor {
   asio::awaitable<void> HandOn(Letter& letter, ActorContext&) {
     IsolatedFrame frame{.time = ToWire(letter.deadline),
                         .type_bytes = letter.type_bytes,
-                        .last_us = letter.sender->last_us,
+                        .excess_us = letter.sender->excess_us,
                         .nil = letter.nil_body};
     SetCaller(letter.sender->process, frame);
     if (letter.sender->actor.has_value()) frame.actor = letter.sender->actor->text();

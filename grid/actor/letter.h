@@ -61,8 +61,7 @@ struct Sender {
   Priority priority = Priority::kDefault;  // inherited from a parent call
   // The publication goes to all subscribers, and not to one of each group. Not set for isolated actors.
   bool for_all = false;
-  uint16_t last_us =
-      1000;  // for the library, as RequestContext::last_us; a local message is not rounded
+  uint16_t excess_us = 0;  // for the library: RequestContext::excess_us
 };
 
 // The result that the sender gets: a response, or an error with its delivery class.

@@ -23,7 +23,6 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
-#include "handlers/internal/dropped_result.h"
 
 namespace grid {
 
@@ -48,12 +47,8 @@ class LeaseToken {
   absl::Status why() const;
   // Runs `callback` once when the token becomes invalid, on the directory's thread (do not block
   // there). If it is invalid already, runs `callback` at once, on this thread. Must not throw.
+  // Pass a plain function: a coroutine would never run.
   void OnLost(absl::AnyInvocable<void()> callback) const;
-  template <internal::CoroutineOf<> Coroutine>
-  void OnLost(Coroutine callback) const {
-    internal::WarnIfCoroutine<Coroutine>();
-    OnLost(absl::AnyInvocable<void()>(std::move(callback)));
-  }
 
   // For the directory; Extend and Lose on its thread only. Times are those of Clock::LeaseNow.
   class State {

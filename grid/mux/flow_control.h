@@ -96,7 +96,7 @@ class ReceiveWindow {
   // The application has read messages; never more than were received.
   void Consume(uint32_t messages, size_t bytes) {
     messages = std::min(messages, size_messages_ - left_messages_ - due_messages_);
-    bytes = std::min(bytes, static_cast<size_t>(size_bytes_ - left_bytes_ - due_bytes_));
+    bytes = std::min<uint64_t>(bytes, unread_bytes());
     due_messages_ += messages;
     due_bytes_ += static_cast<int64_t>(bytes);
     round_messages_ += messages;
@@ -147,6 +147,16 @@ class ReceiveWindow {
         std::clamp<double>(factor * base_.messages, size_messages_, UINT32_MAX));
     due_messages_ += messages - size_messages_;
     size_messages_ = messages;
+  }
+
+  // Adds one message to the window, with the next grant, if unread messages fill it.
+  void EnsureOneMessage() {
+    if (left_messages_ + due_messages_ > 0) return;
+    ++size_messages_;
+    ++due_messages_;
+  }
+  uint64_t unread_bytes() const {
+    return static_cast<uint64_t>(size_bytes_ - left_bytes_ - due_bytes_);
   }
 
  private:

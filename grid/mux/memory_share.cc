@@ -113,6 +113,16 @@ void MemoryShare::ResizeWindow(ReceiveWindow& window, TimePoint now, Duration ro
                                    FloorOf(window, kConnectionFloors.Of(max_window_bytes_)))));
 }
 
+bool MemoryShare::ExtendWindow(ReceiveWindow& window, uint64_t bytes) {
+  // Count the growth of all windows, because it includes extensions whose messages are still to come.
+  const uint64_t room = kOneGrowth.Of(Remainder(pool_.Available(), totals_.growth_bytes));
+  if (bytes > std::max(kLeastWindow, std::min(room, max_window_bytes_))) return false;
+  // Add one byte, because even an empty message needs a byte of credit.
+  SetSize(window, std::max(window.size().bytes, window.unread_bytes() + bytes + 1));
+  window.EnsureOneMessage();
+  return true;
+}
+
 void MemoryShare::SetSize(ReceiveWindow& window, uint64_t bytes) {
   const uint64_t before = window.growth();
   window.Resize(bytes);

@@ -60,6 +60,8 @@ class MemoryShare {
   void OpenWindow(ReceiveWindow& window, const StreamWindow& options, TimePoint now);
   // Before each grant.
   void ResizeWindow(ReceiveWindow& window, TimePoint now, Duration round_trip);
+  // Makes room for one message of `bytes` beside the unread ones. False if memory is too short.
+  bool ExtendWindow(ReceiveWindow& window, uint64_t bytes);
   // Does nothing for a window that is not open.
   void CloseWindow(ReceiveWindow& window);
 

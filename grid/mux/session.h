@@ -48,6 +48,7 @@
 #include "grid/mux/timer_wheel.h"
 #include "handlers/delivery.h"
 #include "handlers/handler_table.h"
+#include "handlers/parent_call.h"
 #include "handlers/priority.h"
 #include "handlers/stream_window.h"
 #include "serialization/buffer_pool.h"
@@ -292,6 +293,9 @@ class Session {
   // The program has read `messages` messages, `bytes` of payload together. Gives the peer credit
   // for others, sooner or later.
   void Consumed(StreamMux* mux, uint32_t messages, size_t bytes, TimePoint now);
+  // Handler's end: asks the caller for credit for one last write of `bytes`, even if it does not read.
+  // Idempotent. The caller may ignore the request.
+  void RequestLastCredit(StreamMux* mux, size_t bytes);
   // Caller's end: nothing more follows. Idempotent.
   void CloseSend(StreamMux* mux);
   // Caller's end: cancels the stream and tells the peer. The sink is not called; `mux` is gone.
@@ -512,11 +516,20 @@ class Session {
     return (spoken.meta != 0 && !meta.empty()) || handler > UINT8_MAX ||
            (spoken.fragments != 0 && priority != Priority::kDefault);
   }
-  // Its ExtensionFields::last_us.
-  uint16_t LastUs(TimePoint deadline) const {
-    return deadline > now_ + kShortCall ? 0 : LastUsOfShortCall(deadline);
+  // ExtensionFields::nested_us for an outgoing call with `payload` bytes; 0 omits the key.
+  uint16_t NestedUs(TimePoint deadline, size_t payload) const {
+    return deadline > now_ + kShortCall ? 0 : NestedUsOfShortCall(deadline, payload);
   }
-  uint16_t LastUsOfShortCall(TimePoint deadline) const;
+  uint16_t NestedUsOfShortCall(TimePoint deadline, size_t payload) const;
+  // RequestContext::excess_us for the call being processed. A short call without nested_us keeps its
+  // whole time, because it can't spare a millisecond.
+  uint16_t ReceivedExcess(const Message& message) const {
+    if (message.deadline_ms > kShortCall.count()) return internal::kMaxExcessUs;
+    if (inbound_.fields.nested_us == 0) return 0;
+    const int excess =
+        static_cast<int>(message.deadline_ms) * 1000 - (inbound_.fields.nested_us - 1);
+    return static_cast<uint16_t>(std::clamp<int>(excess, 0, internal::kMaxExcessUs));
+  }
   // The most bytes that the block of a Request or ConnectMux adds.
   size_t BlockBytes(const CallMeta& meta) const {
     const size_t metadata = meta.metadata.bytes().size();
@@ -595,6 +608,7 @@ class Session {
   // session_credits.cc
   void OnUnblock(const Message& message, StreamMux* mux);
   void TakeCredits(StreamMux* mux, Credits credits);
+  void GrantLastCredit(StreamMux* mux, uint64_t bytes);
   bool LacksMemory(Room room) const;
   bool WaitForOutput(StreamMux* mux, size_t payload);
   void ResumeWaiters();

@@ -166,13 +166,13 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   mux->priority = args.priority;
   if (args.ordered)
     output_.set_line(OutputQueue::LineOf(args.handler, args.subroute, args.priority));
-  const uint16_t last_us = LastUs(args.deadline);
-  // Omit the fingerprint if only last_us needs the block, so that a timeout never decides whether the
+  const uint16_t nested_us = NestedUs(args.deadline, args.payload.size());
+  // Omit the fingerprint if only nested_us needs the block, so that a timeout never decides whether the
   // peer checks it.
   mux->opening =
-      extended || last_us != 0
+      extended || nested_us != 0
           ? PushOpening(message, args.priority, args.payload, args.compressed, args.meta,
-                        {.fingerprint = extended ? args.fingerprint : 0, .last_us = last_us})
+                        {.fingerprint = extended ? args.fingerprint : 0, .nested_us = nested_us})
           : PushPayload(message, args.priority, args.payload, args.compressed);
   if (args.ordered) output_.set_line(std::nullopt);
   output_.SetDeadline(mux->opening, {id, true}, args.deadline, now);
@@ -358,15 +358,13 @@ void Session::OnRequest(const Message& message, const HandlerEntry* entry) {
                                                 : std::chrono::milliseconds(message.deadline_ms);
   InboundRequest request{.mux_id = message.mux_id,
                          .seq = message.seq,
+                         .excess_us = ReceivedExcess(message),
                          .deadline = now_ + timeout,
                          .payload = message.payload,
                          .priority = AnswerPriority(*entry),
                          .compressed = CompressedIn(message),
                          .entry = entry};
-  if (inbound_.has_fields) {
-    if (!TakeMeta(message, &request.meta)) return;
-    request.last_us = inbound_.fields.last_us;
-  }
+  if (inbound_.has_fields && !TakeMeta(message, &request.meta)) return;
   CountedCall counted = BeginServed(*entry, BytesIn(message), request.meta);
   request.counted = &counted;
   RunningRequest* running = nullptr;

@@ -13,9 +13,17 @@ namespace grid {
 void Session::OnUnblock(const Message& message, StreamMux* mux) {
   if (mux == nullptr) return counters_.Count(Drop::kLateStreamMessage);
   if (!CheckSequence(message, mux)) return;
-  TakeCredits(mux, config_.extensions.credits != 0
-                       ? Credits{inbound_.fields.grant_messages, inbound_.fields.grant_bytes}
-                       : Credits{.messages = 1});
+  if (config_.extensions.credits == 0) return TakeCredits(mux, {.messages = 1});
+  if (inbound_.fields.window_messages != 0 && mux->side == StreamMux::Side::kCaller)
+    GrantLastCredit(mux, inbound_.fields.window_bytes);
+  TakeCredits(mux, {inbound_.fields.grant_messages, inbound_.fields.grant_bytes});
+}
+
+void Session::RequestLastCredit(StreamMux* mux, size_t bytes) {
+  if (ended_ || mux->over || config_.extensions.credits == 0) return;
+  if (std::exchange(mux->last_credit_requested, true)) return;
+  ExtensionFields request{.window_messages = 1, .window_bytes = bytes};
+  SendStreamOp(mux, Op::kUnblockClMux, 0, {}, {}, &request);
 }
 
 void Session::TakeCredits(StreamMux* mux, Credits credits) {
@@ -108,6 +116,14 @@ void Session::SendGrant(StreamMux* mux, Op op, uint8_t flags, PayloadRef payload
   const Credits grant = mux->receive.TakeGrant();
   ExtensionFields fields{.grant_messages = grant.messages, .grant_bytes = grant.bytes};
   SendStreamOp(mux, op, flags, payload, compressed, &fields);
+}
+
+void Session::GrantLastCredit(StreamMux* mux, uint64_t bytes) {
+  if (std::exchange(mux->last_credit_requested, true)) return counters_.Count(Drop::kUnexpectedOp);
+  if (!share_.ExtendWindow(mux->receive, bytes)) return counters_.Count(Drop::kWindowLimit);
+  const Credits grant = mux->receive.TakeGrant();
+  ExtensionFields fields{.grant_messages = grant.messages, .grant_bytes = grant.bytes};
+  SendStreamOp(mux, Op::kUnblockSrvMux, 0, {}, {}, &fields);
 }
 
 void Session::ReleaseWindow(StreamMux& mux) {

@@ -81,16 +81,15 @@ OutputQueue::Ticket Session::PushOpening(Message& message, Priority priority, Pa
   return PushPayload(message, priority, payload, compressed, &fields);
 }
 
-uint16_t Session::LastUsOfShortCall(TimePoint deadline) const {
-  // Omit the key without `fragments`, because the extension block would then take room from the
-  // payload, and a call of the largest size would fail.
-  if (deadline <= now_ || config_.extensions.meta == 0 || config_.extensions.fragments == 0)
+uint16_t Session::NestedUsOfShortCall(TimePoint deadline, size_t payload) const {
+  // Omit the key if the peer takes no extension block, or the payload leaves no room for one.
+  if ((known_flags_ & kFlagExtended) == 0) return 0;
+  if (config_.extensions.fragments == 0 && payload + kMaxExtensionOverhead > payload_limit())
     return 0;
   // Charge each hop a part of the time, so that a circle of instant handlers expires within 80 hops.
   const Duration hop = std::max<Duration>((deadline - now_) / 16, std::chrono::microseconds(25));
-  const Duration last =
-      deadline - now_ - std::chrono::milliseconds(RemainingMs(deadline, now_) - 1);
-  return last > hop ? static_cast<uint16_t>((last - hop) / std::chrono::microseconds(1)) : 0;
+  const Duration nested = std::max(deadline - now_ - hop, Duration::zero());
+  return static_cast<uint16_t>(nested / std::chrono::microseconds(1) + 1);
 }
 
 // Of the message being processed, which has a block. False when it can't be read: the message was

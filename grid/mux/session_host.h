@@ -56,7 +56,7 @@ inline const CallMeta kNoMeta;
 struct InboundRequest {
   uint64_t mux_id = 0;
   uint32_t seq = 0;
-  uint16_t last_us = 0;  // as in ExtensionFields
+  uint16_t excess_us = 0;  // as in RequestContext
   TimePoint deadline;
   BytesView payload;                       // valid during the call
   Priority priority = Priority::kDefault;  // of the answer
@@ -76,7 +76,7 @@ struct InboundStream {
   BytesView initial;          // valid during the call
   bool input_closed = false;  // the caller sends nothing
   CallMeta meta = {};         // its views are valid during the call
-  uint16_t last_us = 0;       // as in ExtensionFields
+  uint16_t excess_us = 0;     // as in RequestContext
 };
 
 // A request that is being served; made by the host, which derives from it.

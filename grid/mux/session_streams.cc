@@ -86,7 +86,8 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
     message.flags |= kFlagSubroute;
     message.subroute = args.subroute->bytes.data();
   }
-  ExtensionFields fields{.fingerprint = args.fingerprint, .last_us = LastUs(args.deadline)};
+  ExtensionFields fields{.fingerprint = extended ? args.fingerprint : 0,  // as in StartCall
+                         .nested_us = NestedUs(args.deadline, args.initial.size())};
   if (credits) {
     share_.OpenWindow(mux->receive, args.window, now_);
     AddWindow(mux->receive, &fields);
@@ -94,9 +95,10 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
   } else {
     mux->receive.Open({std::max(1u, args.out_capacity), kUnlimitedBytes}, 0);
   }
-  slot->opening = extended ? PushOpening(message, args.priority, args.initial, args.compressed,
-                                         args.meta, fields)
-                           : PushPayload(message, args.priority, args.initial, args.compressed);
+  slot->opening =
+      extended || fields.nested_us != 0
+          ? PushOpening(message, args.priority, args.initial, args.compressed, args.meta, fields)
+          : PushPayload(message, args.priority, args.initial, args.compressed);
   if (args.deadline != TimePoint::max()) {
     output_.SetDeadline(slot->opening, {mux->id, true}, args.deadline, now);
   }
@@ -160,8 +162,8 @@ void Session::OnConnectMux(const Message& message) {
     Push(ack, mux->priority);
   }
   MeasureRoundTrip();
-  InboundStream stream{mux, deadline, message.payload, mux->received_eof, meta};
-  if (inbound_.has_fields) stream.last_us = inbound_.fields.last_us;
+  const InboundStream stream{
+      mux, deadline, message.payload, mux->received_eof, meta, ReceivedExcess(message)};
   StreamSink* sink = host_.OnStream(*entry, stream);
   // The handler may have finished already, and its mux be gone.
   server = serving_.Find(message.mux_id);

@@ -211,7 +211,7 @@ json::object ExplainExtension(BytesView block) {
   add("AttachmentBytes", fields.attachment_bytes);
   add("PayloadBytes", fields.payload_bytes);
   if (fields.unchecked) out["Unchecked"] = true;
-  add("LastUS", fields.last_us);
+  add("NestedUS", fields.nested_us);
   return out;
 }
 

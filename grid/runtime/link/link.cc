@@ -677,7 +677,7 @@ SessionHost::Admit Link::Serve(const HandlerEntry& entry, const InboundRequest& 
                            &context_.server_interceptors);
     if (!request.meta.empty()) context.set_meta(request.meta);
     context.set_received(Now());
-    context.set_last_us(request.last_us);
+    context.set_excess_us(request.excess_us);
     context.set_priority(request.priority);
     context.set_attachment(session_.attachment());
     absl::StatusOr<Buffer> result = internal::RunHandler(

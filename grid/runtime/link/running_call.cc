@@ -45,7 +45,7 @@ RunningCall::RunningCall(Link& link, const HandlerEntry& entry, const InboundReq
       context_(link_.caller(), entry.id, entry.subroute, request.deadline, &link_.pool(),
                &link_.context().server_interceptors) {
   context_.set_received(demand().received);
-  context_.set_last_us(request.last_us);
+  context_.set_excess_us(request.excess_us);
   context_.set_priority(request.priority);
   if (const size_t bytes = request.compressed.original_bytes; bytes != 0) [[unlikely]] {
     overdraft_ = link.session().AdmitBytes(&entry, overdraft_, bytes).value_or(overdraft_);

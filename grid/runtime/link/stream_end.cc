@@ -210,27 +210,19 @@ void StreamEnd::FinishAfterWrites(Session* session, StreamMux* mux, absl::Status
   if (mux == nullptr) return FinishNow(session, mux, status);
   // Abort a blocked write if the caller's side is still open, because that caller may never read and
   // grant credit. Messages that Write has already accepted are still sent.
-  if (blocked_write_.has_value() && !status.ok() && !mux->received_eof) AbortBlockedWrite();
+  if (blocked_write_.has_value() && !status.ok() && !mux->received_eof)
+    FinishBlockedWrite(absl::AbortedError("the handler has ended the stream with an error"));
   if (SendOutbox(session, mux) && !blocked_write_.has_value())
     return FinishNow(session, mux, status);
   finish_after_write_ = std::move(status);
-  if (draining()) WatchLastWrite();
+  RequestLastCredit(session, mux);
 }
 
-void StreamEnd::WatchLastWrite() {
-  if (!finish_after_write_.has_value() || finish_after_write_->ok()) return;
-  was_sendable_ = false;
-  const auto check = [](StreamEnd& self, Session* session, StreamMux* mux) {
-    if (mux == nullptr || !self.blocked_write_.has_value()) return;
-    if (self.was_sendable_ || mux->waits_for_output) return self.WatchLastWrite();
-    self.AbortBlockedWrite();
-    self.AfterWrite(session, mux);
-  };
-  After(kReaderHungAfter, internal::IfAlive(this, &StreamEnd::Run, check));
-}
-
-void StreamEnd::AbortBlockedWrite() {
-  FinishBlockedWrite(absl::AbortedError("the handler has ended the stream with an error"));
+void StreamEnd::RequestLastCredit(Session* session, StreamMux* mux) {
+  if (!draining() || mux == nullptr || finish_after_write_.value_or(absl::OkStatus()).ok()) return;
+  // Send accepted messages first, because the caller computes the credit from those that have arrived.
+  if (!blocked_write_.has_value() || !unsent_.empty()) return;
+  session->RequestLastCredit(mux, blocked_write_->message.UnsentBytes(blocked_write_->payload));
 }
 
 void StreamEnd::FinishNow(Session* session, StreamMux* mux, const absl::Status& status) {
@@ -282,7 +274,6 @@ void StreamEnd::OnDrain(absl::AnyInvocable<void()> callback) {
 }
 
 void StreamEnd::OnDraining() {
-  if (!draining()) WatchLastWrite();
   // A callback may end the stream.
   const std::shared_ptr<StreamEnd> keep = shared_from_this();
   std::vector<absl::AnyInvocable<void()>> callbacks;
@@ -293,6 +284,7 @@ void StreamEnd::OnDraining() {
   }
   for (auto& callback : callbacks) internal::RunCallback(nullptr, callback);
   if (is_handler()) context_->Drain();
+  if (finish_after_write_.has_value()) Run(&StreamEnd::RequestLastCredit);
 }
 
 void StreamEnd::SetEnd(const absl::Status& status) {

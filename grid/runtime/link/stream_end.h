@@ -126,8 +126,6 @@ class StreamEnd final : public StreamBackend,
   // the link is down or there never was one.
   using Action = absl::AnyInvocable<void(StreamEnd&, Session*, StreamMux*)>;
   using Timeout = std::optional<std::chrono::milliseconds>;  // of a blocking call
-  // The reader of a failed stream counts as hung if it makes no progress for this long.
-  static constexpr std::chrono::seconds kReaderHungAfter{1};
   class Task;
   class HandlerTask;
   // A write that waits for credit or for the link, with its completion.
@@ -201,10 +199,9 @@ class StreamEnd final : public StreamBackend,
   absl::Status SendError() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   void FinishAfterWrites(Session* session, StreamMux* mux, absl::Status status);
-  // During a drain, after Finish with an error: aborts the blocked write once it has made no progress
-  // for kReaderHungAfter. A caller that has paused must not hold up the drain.
-  void WatchLastWrite();
-  void AbortBlockedWrite();
+  // During a drain, after Finish with an error: requests credit for the blocked write, so that a paused
+  // caller neither holds up the drain nor loses the message.
+  void RequestLastCredit(Session* session, StreamMux* mux);
   void FinishNow(Session* session, StreamMux* mux, const absl::Status& status);
   void SetEnd(const absl::Status& status) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void End(const absl::Status& status);
@@ -233,7 +230,6 @@ class StreamEnd final : public StreamBackend,
   std::optional<BlockedWrite> blocked_write_;
   MessageRun unsent_;  // taken from the outbox; comes before blocked_write_
   bool close_after_write_ = false;
-  bool was_sendable_ = false;  // since WatchLastWrite
   std::optional<absl::Status> finish_after_write_;
   std::weak_ptr<asio::cancellation_signal> coroutine_;  // of the handler
   bool kept_ = false;                                   // a StreamStarter has got the stream

@@ -85,7 +85,7 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
                         &link->context().server_interceptors);
   end->context_->set_meta(end->meta_.view());
   end->context_->set_received(link->Now());
-  end->context_->set_last_us(stream.last_us);
+  end->context_->set_excess_us(stream.excess_us);
   end->context_->set_priority(priority);
   end->mux_ = stream.mux;
   std::unique_ptr<WorkerTask> task;

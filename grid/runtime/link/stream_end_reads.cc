@@ -10,6 +10,9 @@
 namespace grid {
 namespace {
 
+// A handler counts as hung if it reads nothing of a failed stream for this long.
+constexpr std::chrono::seconds kReaderHungAfter{1};
+
 absl::Status ReadInPiecesError() {
   return absl::FailedPreconditionError("the stream is read with ReadPiece");
 }

@@ -241,7 +241,6 @@ void StreamEnd::ExpireWrite(uint64_t number) {
 }
 
 void StreamEnd::OnSendable() {
-  was_sendable_ = true;
   Session* session;
   {
     std::lock_guard lock(mutex_);
@@ -251,7 +250,7 @@ void StreamEnd::OnSendable() {
   if (blocked_write_.has_value()) {
     std::optional<absl::Status> status =
         Send(session, mux_, std::move(blocked_write_->payload), &blocked_write_->message);
-    if (!status.has_value()) return;
+    if (!status.has_value()) return RequestLastCredit(session, mux_);
     FinishBlockedWrite(*std::move(status));
   }
   LendCredit(*session, mux_);

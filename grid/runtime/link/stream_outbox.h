@@ -88,6 +88,10 @@ class OutgoingMessage {
   bool in_pieces() const { return in_pieces_; }
   // Whether a part of it has been sent.
   bool begun() const { return sent_ > 0; }
+  // The bytes that the peer has still to receive, as before compression.
+  size_t UnsentBytes(PayloadRef payload) const {
+    return compressed_.OriginalSize(payload.view()) + payload.attached_bytes() - sent_;
+  }
 
   // The status for `result`, an error of Send. Not for kClosed, whose reason the stream knows.
   absl::Status ErrorOf(Session::SendResult result, const Session& session,

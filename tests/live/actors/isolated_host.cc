@@ -19,6 +19,10 @@ int RunNode(const char* address, grid::Kind workers) {
   workers.activation = grid::Activation::OnCall();
   node.Host(std::move(workers));
   absl::Status status = node.Start();
+  // Let a call expire first. The worker must go on, although its OnCancel is the first to use system().
+  status.Update(node.To("test/worker/1").CallBlocking(grid::live::kEcho, "start").status());
+  (void)node.To("test/worker/1", grid::live::Within(std::chrono::milliseconds(200)))
+      .CallBlocking(grid::live::kUseSystemOnCancel, "");
   status.Update(
       node.To("test/worker/1").CallBlocking(grid::live::kCallName, "test/worker/2").status());
   std::printf("%s\n", status.ToString().c_str());

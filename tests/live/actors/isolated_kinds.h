@@ -8,7 +8,9 @@
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
+#include <future>
 #include <memory>
+#include <stdexcept>
 #include <string>
 
 #include "absl/strings/str_cat.h"
@@ -37,6 +39,7 @@ inline constexpr MessageType<std::string, int64_t> kRunShell{"run-shell"};
 inline constexpr MessageType<std::string, std::string> kCallOn{"call-on"};
 inline constexpr MessageType<std::string> kSendOn{"send-on"};
 inline constexpr MessageType<std::string> kCallName{"call-name"};
+inline constexpr MessageType<std::string> kUseSystemOnCancel{"use-system-on-cancel"};
 
 inline CallPolicy Within(std::chrono::milliseconds deadline) {
   CallPolicy policy;
@@ -87,6 +90,19 @@ class Worker final : public Actor {
       const absl::StatusOr<Answer<std::string>> answer = co_await to.Call(kEcho, path);
       if (!answer.ok()) co_return answer.status();
       co_return answer->value;
+    });
+    On(kUseSystemOnCancel, [](const std::string&, ActorContext& context) {
+      std::promise<absl::Status> used;
+      std::future<absl::Status> result = used.get_future();
+      context.OnCancel([&context, used = std::move(used)]() mutable {
+        try {
+          (void)context.system();
+          used.set_value(absl::OkStatus());
+        } catch (const std::logic_error& error) {
+          used.set_value(absl::FailedPreconditionError(error.what()));
+        }
+      });
+      return result.get();
     });
     On(kCallName,
        [](const std::string& name, ActorContext& context) -> asio::awaitable<absl::Status> {

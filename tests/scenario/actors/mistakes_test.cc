@@ -137,6 +137,20 @@ TEST_F(ActorMistakesTest, HandlerMayReplaceItself) {
   EXPECT_EQ(Ask(), "second");
 }
 
+// Programs pass these functions to std::bind or std::mem_fn, so they must not be overloaded.
+using VoidCallback = absl::AnyInvocable<void()>;
+static_assert(
+    std::is_same_v<decltype(&RequestContext::OnCancel), void (RequestContext::*)(VoidCallback)>);
+static_assert(
+    std::is_same_v<decltype(&RequestContext::OnDrain), void (RequestContext::*)(VoidCallback)>);
+static_assert(std::is_same_v<decltype(&Stream::OnDrain), void (Stream::*)(VoidCallback)>);
+static_assert(
+    std::is_same_v<decltype(&ActorContext::OnCancel), void (ActorContext::*)(VoidCallback)>);
+static_assert(
+    std::is_same_v<decltype(&LeaseToken::OnLost), void (LeaseToken::*)(VoidCallback) const>);
+static_assert(std::is_same_v<decltype(&Manager::WatchPeers),
+                             PeerWatch (Manager::*)(std::function<void(const PeerEvent&)>) const>);
+
 TEST_F(ActorMistakesTest, CallThatActorsForwardInACircleExpires) {
   for (const int node : {0, 1}) {
     Start(With([this, node](OpenActor& actor, ActorContext&) {

@@ -1,6 +1,7 @@
 // Extensions between whole managers: both sides with them, neither, and either one alone.
 #include <tuple>
 
+#include "handlers/single_handler.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid {
@@ -108,6 +109,59 @@ TEST_P(ExtensionScenarios, OrdinaryCallsAreTheSame) {
 
 INSTANTIATE_TEST_SUITE_P(DialerAndAcceptor, ExtensionScenarios,
                          ::testing::Combine(::testing::Bool(), ::testing::Bool()));
+
+// Two nodes that pass a call back and forth, each time with its parent.
+class ForwardedCalls : public ScenarioTest {
+ protected:
+  static constexpr SingleHandler<std::string, NoPayload> kForward{HandlerId{120}};
+
+  void StartWith(const ExtensionOptions& extensions) {
+    MakeAndStart(
+        {.adjust = [=](int, ManagerOptions& options) { options.extensions = extensions; }});
+    for (const int node : {0, 1}) {
+      const auto forward = [this, node](const std::string& text, RequestContext& context,
+                                        decltype(kForward)::Reply reply) {
+        if (--hops_left_ == 0) return reply(NoPayload());
+        kForward.Call(cluster().Peer(node, 1 - node), text, {.parent = context}, std::move(reply));
+      };
+      ASSERT_TRUE(kForward.RegisterStarter(cluster().manager(node), forward).ok());
+    }
+  }
+  absl::StatusCode Forward(int hops, milliseconds timeout, size_t bytes = 1) {
+    hops_left_ = hops;
+    testing::Probe<absl::StatusOr<NoPayload>> result;
+    kForward.Call(cluster().Peer(0, 1), std::string(bytes, 'x'), {.timeout = timeout},
+                  result.Handler());
+    cluster().RunFor(seconds(1));
+    return result.value().status().code();
+  }
+  void ExpectThatOnlyCirclesExpire() {
+    for (const size_t bytes : {1, 70'000}) {
+      EXPECT_EQ(Forward(8, milliseconds(1), bytes), absl::StatusCode::kOk);
+      EXPECT_EQ(Forward(200, milliseconds(50), bytes), absl::StatusCode::kDeadlineExceeded);
+      EXPECT_GE(hops_left_, 80);
+    }
+  }
+
+  int hops_left_ = 0;
+};
+
+TEST_F(ForwardedCalls, WithAllExtensions_OnlyCirclesExpire) {
+  StartWith(Everything());
+  ExpectThatOnlyCirclesExpire();
+}
+
+TEST_F(ForwardedCalls, WithoutMetaAndFragments_OnlyCirclesExpire) {
+  StartWith({.fragment_bytes = 0, .meta = false});
+  ExpectThatOnlyCirclesExpire();
+}
+
+TEST_F(ForwardedCalls, InVersion1_AShortCallKeepsItsTime) {
+  ExtensionOptions none = Nothing();
+  none.bulk = none.batches = none.unmasked = none.tls = none.unchecked = false;
+  StartWith(none);
+  EXPECT_EQ(Forward(100, milliseconds(1)), absl::StatusCode::kOk);
+}
 
 }  // namespace
 }  // namespace grid

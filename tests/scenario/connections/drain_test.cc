@@ -74,61 +74,97 @@ TEST_P(DrainTest, AtItsLimitItNamesTheRunningHandlers) {
   EXPECT_EQ(cluster().log(1).Count("it has waited for handler 101 (1 call)"), 1u);
 }
 
-// A handler whose write awaits credit, and the caller of its stream.
+// A handler whose write awaits credit, and the caller of its stream. The parameter tells whether Finish
+// comes before the drain.
 class DrainedWriteTest : public ScenarioTest, public ::testing::WithParamInterface<bool> {
  protected:
-  void SetUp() override {
-    MakeAndStart();
+  void BlockAndDrain(size_t bytes, const StreamOptions& options = {},
+                     const testing::ClusterOptions& nodes = {}) {
+    MakeAndStart(nodes);
     const StreamStarter keep = [this](Stream stream, RequestContext&) {
       served_ = std::move(stream);
     };
-    ASSERT_TRUE(cluster().manager(1).RegisterStream({.id = kUntilDrained}, keep).ok());
-    caller_ = cluster().Peer(0, 1).OpenStream(kUntilDrained, {}, {}).value();
+    const StreamSpec spec{.id = kUntilDrained, .compression = options.compression};
+    ASSERT_TRUE(cluster().manager(1).RegisterStream(spec, keep).ok());
+    caller_ = cluster().Peer(0, 1).OpenStream(kUntilDrained, {}, options).value();
     cluster().RunFor(seconds(1));
+    record_.assign(bytes, 'r');
     for (last_ = absl::OkStatus(); last_.has_value(); ++writes_) {
       ASSERT_TRUE(last_->ok());
       last_.reset();
-      served_.Write(AsBytes("record"), [this](const absl::Status& status) { last_ = status; });
+      served_.Write(AsBytes(record_), [this](const absl::Status& status) { last_ = status; });
       cluster().RunFor(milliseconds(10));
     }
     for (const bool finish : {GetParam(), !GetParam()}) {
+      EXPECT_FALSE(last_.has_value());
       if (finish) served_.Finish(absl::UnavailableError("moved"));
       if (!finish) cluster().manager(1).Drain(hours(1), [this] { stopped_ = true; });
-      cluster().RunFor(milliseconds(10));
+      cluster().RunFor(seconds(3));
     }
   }
+  // Checks that the caller reads every record, and then the handler's error.
   void TearDown() override {
+    size_t records = 0, bytes = 0;
+    PieceResult read;
+    while ((read = RunTimed(cluster(), seconds(5), caller_.ReadPiece())).ok() &&
+           read->has_value()) {
+      bytes += (*read)->bytes.size();
+      if ((*read)->last) ++records;
+    }
+    EXPECT_EQ(read.status().message(), "moved");
+    EXPECT_EQ(records, writes_);
+    EXPECT_EQ(bytes, writes_ * record_.size());
+    EXPECT_EQ(last_, absl::OkStatus());
     EXPECT_TRUE(cluster().RunUntil([this] { return stopped_; }, seconds(5)));
     served_ = {};
     caller_ = {};
     ScenarioTest::TearDown();
   }
-  int ReadAll() {
-    for (int count = 0;; ++count) {
-      const ReadResult read = RunTimed(cluster(), seconds(5), caller_.Read());
-      if (read.ok() && read->has_value()) continue;
-      EXPECT_EQ(read.status().message(), "moved");
-      return count;
-    }
-  }
 
   Stream served_, caller_;
-  int writes_ = 0;
+  std::string record_;
+  size_t writes_ = 0;
   std::optional<absl::Status> last_;
   bool stopped_ = false;
 };
 
-TEST_P(DrainedWriteTest, ArrivesAfterAShortPause) {
-  cluster().RunFor(milliseconds(900));
-  EXPECT_EQ(ReadAll(), writes_);
-  EXPECT_EQ(last_, absl::OkStatus());
+TEST_P(DrainedWriteTest, PassesAWindowFullOfEmptyMessages) {
+  BlockAndDrain(0);
+  EXPECT_TRUE(stopped_);
 }
 
-TEST_P(DrainedWriteTest, IsAbortedAfterALongPause) {
-  cluster().RunFor(milliseconds(1100));
+TEST_P(DrainedWriteTest, PassesAWindowFullOfBytes) {
+  BlockAndDrain(10'000);
   EXPECT_TRUE(stopped_);
-  EXPECT_TRUE(absl::IsAborted(last_.value_or(absl::OkStatus())));
-  EXPECT_EQ(ReadAll(), writes_ - 1);
+}
+
+TEST_P(DrainedWriteTest, PassesAWindowSmallerThanAMessage) {
+  BlockAndDrain(2 << 20, {.window = {.messages = 1, .bytes = 1, .max_bytes = 1}});
+  EXPECT_TRUE(stopped_);
+}
+
+TEST_P(DrainedWriteTest, PassesCompressed) {
+  BlockAndDrain(2 << 20, {.compression = {.enabled = true}});
+  EXPECT_TRUE(stopped_);
+}
+
+TEST_P(DrainedWriteTest, PassesInPieces) {
+  BlockAndDrain(2 << 20, {.read_pieces = true});
+  EXPECT_TRUE(stopped_);
+}
+
+TEST_P(DrainedWriteTest, WaitsForACallerThatLacksMemory) {
+  BlockAndDrain(6 << 20, {.read_pieces = true}, {.adjust = [](int node, ManagerOptions& options) {
+                  if (node == 0) options.limits.max_buffered_bytes = 8 << 20;
+                }});
+  EXPECT_FALSE(stopped_);
+  EXPECT_EQ(Drops(0, 1, "window-limit"), 1u);
+}
+
+TEST_P(DrainedWriteTest, WaitsForACallerWithoutCredits) {
+  BlockAndDrain(
+      10, {}, {.adjust = [](int, ManagerOptions& options) { options.extensions.credits = false; }});
+  EXPECT_FALSE(stopped_);
 }
 
 INSTANTIATE_TEST_SUITE_P(FinishFirst, DrainedWriteTest, ::testing::Bool());

@@ -57,6 +57,25 @@ TEST_F(SessionCredits, ConnectMux_StatesTheCallersWindow) {
   EXPECT_EQ(FieldsOf(sent[0]).window_bytes, 5000u);
 }
 
+TEST_F(SessionCredits, LastCredit_IsGrantedOnce) {
+  const uint64_t id = Open({}, {.messages = 1, .bytes = 10})->id;
+  const ExtensionFields request{.window_messages = 1, .window_bytes = 100};
+  ReceiveWith({.mux_id = id, .seq = 1, .op = Op::kUnblockClMux}, request);
+  const std::vector<SentMessage> sent = Sent();
+  ASSERT_EQ(sent.size(), 1u);
+  EXPECT_EQ(FieldsOf(sent[0]).grant_bytes, 91u);
+  ReceiveWith({.mux_id = id, .seq = 2, .op = Op::kUnblockClMux}, request);
+  EXPECT_TRUE(Sent().empty());
+  EXPECT_EQ(end_->Dropped(Drop::kUnexpectedOp), 1u);
+}
+
+TEST_F(SessionCredits, LastCredit_IsRefusedBeyondTheBudget) {
+  ReceiveWith({.mux_id = Open({})->id, .seq = 1, .op = Op::kUnblockClMux},
+              {.window_messages = 1, .window_bytes = UINT64_MAX});
+  EXPECT_TRUE(Sent().empty());
+  EXPECT_EQ(end_->Dropped(Drop::kWindowLimit), 1u);
+}
+
 TEST_F(SessionCredits, FirstStream_AsksForTheRoundTrip) {
   StreamProbe other;
   ASSERT_TRUE(session().OpenStream({.handler = kStreamOne}, &probe_, now_).ok());

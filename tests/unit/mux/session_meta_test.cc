@@ -339,5 +339,20 @@ TEST_F(SessionMetaPair, LargeRequestForAnUnknownHandler_IsRefusedAtItsFirstFragm
   EXPECT_TRUE(b_.session.Idle());
 }
 
+TEST_F(SessionMeta, NestedCallsLoseOnlyTheExcessOfTheDeadline) {
+  Restart(With({.meta = 1}));
+  const auto excess = [&](uint32_t deadline_ms, uint16_t nested_us) {
+    ReceiveWith(
+        {.mux_id = ++next_id_, .deadline_ms = deadline_ms, .handler = kSingle, .op = Op::kRequest},
+        {.nested_us = nested_us});
+    return host().requests.back().request.excess_us;
+  };
+  EXPECT_EQ(excess(11, 0), 1000);
+  EXPECT_EQ(excess(1, 0), 0);  // from a peer that does not know the key
+  EXPECT_EQ(excess(1, 1), 1000);
+  EXPECT_EQ(excess(2, 1101), 900);
+  EXPECT_EQ(excess(1, 1101), 0);  // the same call, after it has waited in the sender's queue
+}
+
 }  // namespace
 }  // namespace grid::test

@@ -76,14 +76,14 @@ TEST(ExtensionBlock, MoreThanFits_IsRefusedAndLeavesNothing) {
   EXPECT_FALSE(block.Write({.details = AsBytes(huge)}));
 }
 
-TEST(ExtensionBlock, LastUs_IsLeftOutOfAFullBlock) {
-  EXPECT_EQ(Written({.last_us = 975}), "\x81\x16\xcd\x03\xcf");
+TEST(ExtensionBlock, NestedUs_IsLeftOutOfAFullBlock) {
+  EXPECT_EQ(Written({.nested_us = 975}), "\x81\x16\xcd\x03\xcf");
   for (size_t room = 0; room <= 4; ++room) {
     const std::string filler(kMaxExtensionBytes - 4 - room, 'm');
-    const std::string block = Written({.traceparent = filler, .last_us = 975});
+    const std::string block = Written({.traceparent = filler, .nested_us = 975});
     ExtensionFields read;
     ASSERT_TRUE(ReadExtension(AsBytes(block), &read));
-    EXPECT_EQ(read.last_us, room == 4 ? 975 : 0);
+    EXPECT_EQ(read.nested_us, room == 4 ? 975 : 0);
   }
 }
 

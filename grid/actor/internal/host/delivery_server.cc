@@ -33,7 +33,7 @@ std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
                   .publication = arrived.publication,
                   .priority = context.priority(),
                   .for_all = arrived.header.for_all && arrived.publication.has_value(),
-                  .last_us = context.last_us()};
+                  .excess_us = context.excess_us()};
     if (!context.meta().empty()) {
       sender.meta = std::make_shared<const KeptCallMeta>(context.meta());
     }
@@ -41,7 +41,7 @@ std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
   };
   if (arrived.from.has_value() || arrived.publication.has_value() || !context.meta().empty() ||
       process.connection == 0 || context.priority() != Priority::kDefault ||
-      context.last_us() != 0) {
+      context.excess_us() != kMaxExcessUs) {
     return make();
   }
   thread_local std::array<std::shared_ptr<const Sender>, 64> senders;

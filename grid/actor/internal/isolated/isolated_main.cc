@@ -12,6 +12,7 @@
 #include <future>
 #include <map>
 #include <memory>
+#include <stdexcept>
 #include <string_view>
 #include <thread>
 #include <utility>
@@ -127,6 +128,7 @@ class IsolatedMain {
       case IsolatedFrame::kLetter:
         return Put(std::move(frame), std::move(payload));
       case IsolatedFrame::kNodeSettings:
+        has_node_settings_ = true;
         return node_settings_.set_value(std::move(frame.node_settings));
       case IsolatedFrame::kCancel:
         if (const auto found = open_.find(frame.id); found != open_.end()) {
@@ -182,6 +184,10 @@ class IsolatedMain {
     if (client_ == nullptr && frame.of_node) {
       runtime_->lazy_system = [this,
                                local = IsolatedClientName(name, frame.epoch)]() -> ActorSystem& {
+        // Refuse to wait for the settings on the thread that must receive them.
+        if (io_.get_executor().running_in_this_thread() && !has_node_settings_)
+          throw std::logic_error(
+              "call system() once in a handler before OnCancel or OnLost uses it");
         static const IsolatedSettings settings = FetchNodeSettings();
         return node_.system(settings, local);
       };
@@ -242,7 +248,7 @@ class IsolatedMain {
         Sender{.process = CallerOf(frame),
                .publication = PublicationFrom(frame.published).value_or(std::nullopt),
                .meta = MetaOf(frame),
-               .last_us = frame.last_us});
+               .excess_us = frame.excess_us});
     if (!frame.actor.empty()) sender->actor = *Name::Parse(frame.actor);
     ReplyToken reply = ReplyTo([this, letter](LetterOutcome outcome) {
       letter->SetAnswered();
@@ -287,6 +293,7 @@ class IsolatedMain {
   std::shared_ptr<LeaseToken::State> lease_;
   std::unique_ptr<IsolatedSystem> system_;  // null: the actor reaches nobody
   std::promise<IsolatedSettings> node_settings_;
+  bool has_node_settings_ = false;
   std::shared_ptr<ActorRuntime> runtime_;
   std::shared_ptr<ActorCell> cell_;
   std::map<uint64_t, std::shared_ptr<OpenLetter>> open_;

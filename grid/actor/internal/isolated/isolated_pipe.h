@@ -63,8 +63,8 @@ struct IsolatedFrame {
   uint64_t max_frame_bytes = 0;  // of kStart: what the host takes
   // Of a letter.
   uint32_t type_bytes = 0;
-  uint16_t last_us = 0;  // Sender::last_us
-  bool nil = false;      // it has no body
+  uint16_t excess_us = 0;  // Sender::excess_us
+  bool nil = false;        // it has no body
   std::string host = {}, instance = {}, address = {}, tls_subject = {}, actor = {};
   bool client = false;
   uint8_t source = 0, role = 0;  // with the next two, a CallerIdentity
@@ -78,7 +78,7 @@ struct IsolatedFrame {
   MSGPACK_DEFINE_MAP(what, id, start, settings, epoch, time, max_frame_bytes, type_bytes, nil, host,
                      instance, address, tls_subject, actor, client, published, mode, traceparent,
                      tracestate, metadata, source, role, subject, alternative_names, node_settings,
-                     hook_failed, of_node, last_us);
+                     hook_failed, of_node, excess_us);
 };
 
 // An outcome as a payload, with all that its status carries, and back.
