@@ -116,8 +116,10 @@ class ForwardedCalls : public ScenarioTest {
   static constexpr SingleHandler<std::string, NoPayload> kForward{HandlerId{120}};
 
   void StartWith(const ExtensionOptions& extensions) {
-    MakeAndStart(
-        {.adjust = [=](int, ManagerOptions& options) { options.extensions = extensions; }});
+    testing::ClusterOptions options;
+    options.network = {.min_latency = {}, .max_latency = {}, .min_write = {}, .max_write = {}};
+    options.adjust = [=](int, ManagerOptions& manager) { manager.extensions = extensions; };
+    MakeAndStart(options);
     for (const int node : {0, 1}) {
       const auto forward = [this, node](const std::string& text, RequestContext& context,
                                         decltype(kForward)::Reply reply) {
@@ -157,9 +159,7 @@ TEST_F(ForwardedCalls, WithoutMetaAndFragments_OnlyCirclesExpire) {
 }
 
 TEST_F(ForwardedCalls, InVersion1_AShortCallKeepsItsTime) {
-  ExtensionOptions none = Nothing();
-  none.bulk = none.batches = none.unmasked = none.tls = none.unchecked = false;
-  StartWith(none);
+  StartWith(Nothing());
   EXPECT_EQ(Forward(100, milliseconds(1)), absl::StatusCode::kOk);
 }
 
