@@ -114,7 +114,7 @@ void MemoryShare::ResizeWindow(ReceiveWindow& window, TimePoint now, Duration ro
 }
 
 bool MemoryShare::ExtendWindow(ReceiveWindow& window, uint64_t bytes) {
-  // Count the growth of all windows, because it includes extensions whose messages are still to come.
+  // Subtract the growth of all windows, because the pool does not count granted bytes until they arrive.
   const uint64_t room = kOneGrowth.Of(Remainder(pool_.Available(), totals_.growth_bytes));
   if (bytes > std::max(kLeastWindow, std::min(room, max_window_bytes_))) return false;
   // Add one byte, because even an empty message needs a byte of credit.

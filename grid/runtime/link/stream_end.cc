@@ -220,7 +220,7 @@ void StreamEnd::FinishAfterWrites(Session* session, StreamMux* mux, absl::Status
 
 void StreamEnd::RequestLastCredit(Session* session, StreamMux* mux) {
   if (!draining() || mux == nullptr || finish_after_write_.value_or(absl::OkStatus()).ok()) return;
-  // Send accepted messages first, because the caller computes the credit from those that have arrived.
+  // Wait until earlier messages are sent, because they would otherwise use up the requested credit.
   if (!blocked_write_.has_value() || !unsent_.empty()) return;
   session->RequestLastCredit(mux, blocked_write_->message.UnsentBytes(blocked_write_->payload));
 }
