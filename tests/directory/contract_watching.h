@@ -39,6 +39,7 @@ TEST_P(DirectoryContract, FeedHasOnlyChangesAndReportsAnOverflowAsAGap) {
   EXPECT_EQ(NextText(feed), "snapshot");
   const Held elsewhere = Register(2, "r/kk/a"), later = Register(2, "r/k/b");
   EXPECT_EQ(NextText(feed), "added r/k/b");
+  ASSERT_TRUE(Resolve(1, Under("r/k")).ok());
   const uint64_t epoch = earlier->entry().epoch;
   EXPECT_TRUE(Release(*earlier).ok());
   const WatchEvent removed = Next(feed).value();

@@ -4,11 +4,14 @@
 
 #include <gtest/gtest.h>
 
+#include <sys/resource.h>
 #include <chrono>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
 #include "grid/loop/io_strand.h"
+#include "grid/testing/capture_log.h"
 #include "grid/testing/tcp_proxy.h"
 #include "tests/directory/contract.h"
 #include "tests/live/etcd_process.h"
@@ -93,6 +96,23 @@ class EtcdDirectoryTest : public DirectoryContract {
  protected:
   EtcdWorld& etcd_world() { return static_cast<EtcdWorld&>(world()); }
 };
+
+TEST_P(EtcdDirectoryTest, WatchesOfCachesWarnAtHalfOfTheDescriptors) {
+  const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+  Make({.adjust = [log](int, DirectoryOptions& options) { options.log = log; }});
+  std::vector<Watcher> caches;
+  while (caches.size() < 10) {
+    EXPECT_EQ(NextText(caches.emplace_back(At(0).WatchForCache(Under("r")).value())), "snapshot");
+  }
+  EXPECT_EQ(log->Count("ulimit -n"), 0u);
+  rlimit usual{};
+  getrlimit(RLIMIT_NOFILE, &usual);
+  const absl::Cleanup restore = [&] { setrlimit(RLIMIT_NOFILE, &usual); };
+  const rlimit low{22, usual.rlim_max};
+  setrlimit(RLIMIT_NOFILE, &low);
+  caches.push_back(At(0).WatchForCache(Under("r")).value());
+  EXPECT_TRUE(world().RunUntil([&] { return log->Count("ulimit -n") == 1; }, seconds(30)));
+}
 
 // Stopped for a while: what hangs is given up, and nothing is lost.
 TEST_P(EtcdDirectoryTest, Paused_IsRiddenOut) {

@@ -464,6 +464,9 @@ void EtcdBackend::ResolveNow(Selector selector, Duration limit, Done<std::vector
   constexpr size_t kMaxRanges = 100;
   const size_t names = selector.names().size();
   const bool by_name = names > 1 && names <= kMaxRanges;
+  const auto lookup = std::make_shared<WatchedKeys::Lookup>();
+  lookup->range = etcd::RangeOf(prefix_, selector);
+  for (const auto& feed : *feeds_) feed->OnLookupBegun(lookup);
   json::object request;
   if (by_name) {
     json::array ranges;
@@ -473,11 +476,10 @@ void EtcdBackend::ResolveNow(Selector selector, Duration limit, Done<std::vector
     }
     request = Transaction({}, std::move(ranges));
   } else {
-    const etcd::EtcdRange range = etcd::RangeOf(prefix_, selector);
-    request = Range(range.begin, range.end);
+    request = Range(lookup->range.begin, lookup->range.end);
   }
   gateway_->Ask(by_name ? "/v3/kv/txn" : "/v3/kv/range", std::move(request), limit,
-                [this, by_name, selector = std::move(selector),
+                [this, by_name, lookup, feeds = *feeds_, selector = std::move(selector),
                  done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
                   if (!answer.ok()) return done(answer.status());
                   std::map<std::pair<Name, uint64_t>, Entry> found;
@@ -485,6 +487,7 @@ void EtcdBackend::ResolveNow(Selector selector, Duration limit, Done<std::vector
                        by_name ? etcd::TransactionPairs(*answer) : Pairs(*answer)) {
                     std::optional<Entry> entry = EntryOf(prefix_, pair);
                     if (!entry.has_value() || !selector.Matches(*entry)) continue;
+                    for (const auto& feed : feeds) feed->OnFound(*lookup, pair, *entry);
                     found.emplace(std::pair(entry->name, entry->epoch), *entry);
                   }
                   std::vector<Entry> entries;

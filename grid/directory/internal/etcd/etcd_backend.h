@@ -22,8 +22,11 @@
 
 #include "grid/directory/directory_backend.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
+#include "grid/directory/internal/etcd/watched_keys.h"
 
 namespace grid::internal {
+
+using EtcdFeeds = std::vector<std::shared_ptr<WatchedKeys>>;
 
 class EtcdBackend final : public DirectoryBackend {
  public:
@@ -106,6 +109,8 @@ class EtcdBackend final : public DirectoryBackend {
     uint64_t value = 0, changed = 0;
   } offset_;
   std::map<uint64_t, OwnKey> keys_;  // of our registrations, by epoch
+  // The feeds that have begun. Each subscription shares it, so the references count the subscriptions.
+  const std::shared_ptr<EtcdFeeds> feeds_ = std::make_shared<EtcdFeeds>();
 };
 
 }  // namespace grid::internal

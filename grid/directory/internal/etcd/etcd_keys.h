@@ -33,6 +33,8 @@ inline constexpr char kBehindNames = '{';  // above every byte that names have
 struct EtcdRange {
   std::string begin;
   std::string end;
+
+  bool Contains(const std::string& key) const { return begin <= key && key < end; }
 };
 
 std::string MemberKey(const std::string& prefix, const std::string& member);

@@ -4,6 +4,8 @@
 #include <map>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "grid/base/descriptors.h"
 #include "grid/directory/internal/etcd/etcd_backend.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
 #include "grid/loop/loop_timer.h"
@@ -20,12 +22,13 @@ class EtcdSubscription final : public Subscription {
  public:
   EtcdSubscription(boost::asio::io_context& io, std::shared_ptr<EtcdGateway> gateway,
                    std::string prefix, etcd::EtcdRange range, Duration attempt,
-                   SubscriptionSink& sink)
+                   SubscriptionSink& sink, std::shared_ptr<EtcdFeeds> feeds)
       : gateway_(std::move(gateway)),
         prefix_(std::move(prefix)),
         range_(std::move(range)),
         attempt_(attempt),
         sink_(sink),
+        feeds_(std::move(feeds)),
         timer_(io, gateway_->clock(), [this] { CheckProgress(); }) {
     // A feed needs only the revision, so it reads a single key.
     gateway_->Ask("/v3/kv/range",
@@ -34,7 +37,11 @@ class EtcdSubscription final : public Subscription {
                     if (*alive) OnSnapshot(answer);
                   });
   }
-  ~EtcdSubscription() override { *alive_ = false; }
+  ~EtcdSubscription() override {
+    *alive_ = false;
+    keys_->Close();
+    std::erase(*feeds_, keys_);
+  }
 
  private:
   void OnSnapshot(const absl::StatusOr<json::object>& answer) {
@@ -43,9 +50,10 @@ class EtcdSubscription final : public Subscription {
     for (const json::object& pair : etcd::Pairs(*answer)) {
       std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
       if (!entry.has_value() || feed_) continue;
-      epochs_.insert_or_assign(EtcdBytes(pair, "key"), std::pair(entry->name, entry->epoch));
+      keys_->OnPut(pair, *entry);
       entries.push_back(*std::move(entry));
     }
+    if (feed_) feeds_->push_back(keys_);
     seen_ = etcd::Revision(*answer);
     Open();
     sink_.OnAll(std::move(entries));
@@ -55,7 +63,6 @@ class EtcdSubscription final : public Subscription {
     json::object create = etcd::Range(range_.begin, range_.end);
     // Newer releases of etcd report no progress to a watch that starts at a future revision.
     create["start_revision"] = std::to_string(seen_);
-    if (feed_) create["prev_kv"] = true;
     known_ = seen_;
     endpoint_ = gateway_->endpoint();
     duplex_ = gateway_->duplex_watches();
@@ -119,26 +126,12 @@ class EtcdSubscription final : public Subscription {
     if (revision <= known_) return;
     // The events of one revision come in one response.
     seen_ = std::max(seen_, revision);
-    const std::string key = EtcdBytes(pair, "key");
-    const auto known = epochs_.find(key);
-    if (JsonText(event, "type") == "DELETE") {
-      if (feed_) return OnDeleted(JsonObject(event, "prev_kv"));
-      if (known == epochs_.end()) return;
-      const auto [name, epoch] = known->second;
-      epochs_.erase(known);
-      return sink_.OnRemove(name, epoch);
-    }
+    if (JsonText(event, "type") == "DELETE")
+      return keys_->OnDeleted(EtcdBytes(pair, "key"), revision);
     std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
     if (!entry.has_value()) return;
-    if (!feed_) epochs_.insert_or_assign(key, std::pair(entry->name, entry->epoch));
+    keys_->OnPut(pair, *entry);
     sink_.OnPut(*std::move(entry));
-  }
-
-  void OnDeleted(const json::object& previous) {
-    // Report a gap if etcd has compacted the deleted value, because only that has the epoch.
-    if (previous.empty()) return sink_.OnAll({});
-    if (const auto entry = etcd::EntryOf(prefix_, previous))
-      sink_.OnRemove(entry->name, entry->epoch);
   }
 
   const std::shared_ptr<EtcdGateway> gateway_;
@@ -147,7 +140,8 @@ class EtcdSubscription final : public Subscription {
   const Duration attempt_;
   SubscriptionSink& sink_;
   const bool feed_ = sink_.use() == WatchUse::kFeed;
-  std::map<std::string, std::pair<Name, uint64_t>> epochs_;  // what was told, by key
+  const std::shared_ptr<EtcdFeeds> feeds_;
+  const std::shared_ptr<WatchedKeys> keys_ = std::make_shared<WatchedKeys>(range_, sink_);
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::unique_ptr<HttpExchange> stream_;
   uint64_t seen_ = 0;  // the last revision that the sink has got
@@ -164,8 +158,16 @@ class EtcdSubscription final : public Subscription {
 
 std::unique_ptr<Subscription> EtcdBackend::Subscribe(const Selector& selector,
                                                      SubscriptionSink& sink) {
-  return std::make_unique<EtcdSubscription>(io_, gateway_, prefix_,
-                                            etcd::RangeOf(prefix_, selector), attempt_, sink);
+  const auto watches = static_cast<size_t>(feeds_.use_count());
+  if (sink.use() == WatchUse::kCache && 2 * watches >= DescriptorLimit()) {
+    gateway_->Warn(
+        "topics and selectors that fit no feed use half of the file descriptors; keep topics below "
+        "at most eight first segments, or raise ulimit -n: ",
+        absl::ResourceExhaustedError(
+            absl::StrCat(watches, " watches each have a connection to etcd")));
+  }
+  return std::make_unique<EtcdSubscription>(
+      io_, gateway_, prefix_, etcd::RangeOf(prefix_, selector), attempt_, sink, feeds_);
 }
 
 }  // namespace grid::internal

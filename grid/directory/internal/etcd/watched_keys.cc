@@ -1,0 +1,42 @@
+#include "grid/directory/internal/etcd/watched_keys.h"
+
+#include <algorithm>
+
+#include "grid/directory/internal/etcd/etcd_gateway.h"
+#include "grid/directory/internal/json_fields.h"
+
+namespace grid::internal {
+
+void WatchedKeys::OnPut(const json::object& pair, const Entry& entry) {
+  known_.try_emplace({EtcdBytes(pair, "key"), JsonNumber(pair, "create_revision")}, entry.name,
+                     entry.epoch);
+}
+
+void WatchedKeys::OnDeleted(const std::string& key, uint64_t revision) {
+  for (const std::weak_ptr<Lookup>& weak : lookups_) {
+    const std::shared_ptr<Lookup> lookup = weak.lock();
+    if (lookup == nullptr || !lookup->range.Contains(key)) continue;
+    uint64_t& latest = lookup->deleted[key];
+    latest = std::max(latest, revision);
+  }
+  const auto oldest = known_.lower_bound({key, 0});
+  if (sink_ == nullptr || oldest == known_.upper_bound({key, revision})) return;
+  const auto [name, epoch] = known_.extract(oldest).mapped();
+  sink_->OnRemove(name, epoch);
+}
+
+void WatchedKeys::OnLookupBegun(const std::shared_ptr<Lookup>& lookup) {
+  std::erase_if(lookups_, [](const auto& weak) { return weak.expired(); });
+  lookups_.push_back(lookup);
+}
+
+void WatchedKeys::OnFound(const Lookup& lookup, const json::object& pair, const Entry& entry) {
+  const std::string key = EtcdBytes(pair, "key");
+  if (!range_.Contains(key)) return;
+  OnPut(pair, entry);
+  // Repeat a deletion that has overtaken the lookup's response.
+  if (const auto at = lookup.deleted.find(key); at != lookup.deleted.end())
+    OnDeleted(key, at->second);
+}
+
+}  // namespace grid::internal
