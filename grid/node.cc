@@ -10,7 +10,6 @@
 #include <future>
 #include <mutex>
 #include <optional>
-#include <random>
 #include <set>
 #include <string>
 #include <thread>
@@ -513,19 +512,17 @@ Publisher Node::Topic(std::string_view path) const {
 }
 
 absl::StatusOr<ActorHandle> Node::Subscribe(std::string_view topic, ActorFactory factory) {
-  std::random_device random;
-  absl::StatusOr<Name> name =
-      internal::SubscriberName(topic, (uint64_t{random()} << 32) | random());
-  if (!name.ok()) return name.status();
+  if (const auto name = internal::SubscriberName(topic, 0); !name.ok()) return name.status();
   if (!HasDirectory()) return inside_->NoPartsError("Subscribe");
   if (OnOwnThread()) {
     return absl::FailedPreconditionError(
         "Subscribe blocks, so the node's own threads can't call it: use ActorSystem::Start");
   }
-  return actors()
-      .Start(*std::move(name), std::move(factory),
-             {.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}},
-             asio::use_future)
+  auto token = asio::use_future;
+  return internal::Initiate<decltype(token), absl::StatusOr<ActorHandle>>(
+             token, &internal::SystemCore::StartSubscriber,
+             &static_cast<internal::SystemCore&>(actors().host()), topic, std::move(factory),
+             /*spends_credit=*/true)
       .get();
 }
 

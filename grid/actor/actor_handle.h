@@ -22,7 +22,8 @@ namespace asio = boost::asio;
 
 namespace internal {
 class Resident;
-}
+class SystemCore;
+}  // namespace internal
 
 class ActorHandle {
  public:
@@ -63,6 +64,8 @@ class ActorHandle {
   }
 
  private:
+  friend class internal::SystemCore;
+
   // Stops it as well, if there is a mode.
   static void StartWait(const std::shared_ptr<internal::Resident>& resident,
                         std::optional<StopMode> stop, Completion<absl::Status> completion);

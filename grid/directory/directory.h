@@ -57,6 +57,11 @@ class RegistrationBackend {
                            Completion<absl::Status> completion) = 0;
   // `completion` may be null.
   virtual void StartRelease(Completion<absl::Status> completion) = 0;
+  // As in Registration.
+  virtual bool has_followers() const { return false; }
+  virtual void StartConfirm(bool /*spends_credit*/, Completion<absl::Status> completion) {
+    completion.Post(absl::OkStatus());
+  }
 };
 
 // A name that this process holds. Move-only. The destructor releases the name; it never removes a
@@ -93,6 +98,13 @@ class Registration {
   auto Release(Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &Registration::StartRelease,
                                                    std::move(backend_));
+  }
+
+  // For the library's subscriptions: whether other nodes cached a list that this shared name belongs to
+  // when it was registered. If so, StartConfirm waits for a limited time until they know of it.
+  bool has_followers() const { return backend_ != nullptr && backend_->has_followers(); }
+  void StartConfirm(bool spends_credit, Completion<absl::Status> completion) {
+    backend_->StartConfirm(spends_credit, std::move(completion));
   }
 
  private:
@@ -148,6 +160,8 @@ struct DirectoryStats {
 
   uint64_t watches_interrupted = 0;  // gauge: watches that wait to subscribe again
   uint64_t watches_silent = 0;       // watches that were ended because etcd did not respond
+  // Subscriptions that completed before all publishers were known to include them.
+  uint64_t subscriptions_unconfirmed = 0;
 };
 
 class Directory {
@@ -257,7 +271,8 @@ class Directory {
   }
   // For the library's caches: a feed of the changes below `path`. Its kSnapshot and kResynchronised have
   // no entries. A complete one says that all later changes follow, and an incomplete one that the
-  // directory is unreachable or incomplete. kRemoved has only the name and the epoch.
+  // directory is unreachable or incomplete. kRemoved has only the name and the epoch. It may be left out
+  // for an entry that neither the feed nor a lookup after the feed's start has reported.
   virtual absl::StatusOr<Watcher> WatchChanges(const Path& /*path*/) {
     return absl::UnimplementedError("this directory has no feeds of changes");
   }

@@ -109,6 +109,8 @@ class SubscriptionSink {
   // The subscription has ended; nothing follows.
   virtual void OnEnd(absl::Status why) = 0;
   virtual WatchUse use() const { return WatchUse::kReader; }
+  // Calls `applied` once the reader has applied all events so far. A later mark may replace this one.
+  virtual void OnMark(absl::AnyInvocable<void()> applied) { applied(); }
 };
 
 struct DirectoryStats;
@@ -165,6 +167,15 @@ class DirectoryBackend {
   // Set by a backend that serves WatchUse::kFeed: up to so many selectors are cheaper with watches of
   // their own, because a feed also carries the changes of unrelated names.
   virtual std::optional<size_t> WatchesBeforeFeeds() const { return std::nullopt; }
+  // Inside `done` of Register: whether other nodes cache a list that the new shared name belongs to.
+  virtual bool has_followers() const { return false; }
+  // Waits until those nodes know of `names`, and completes with one late node for each name that is not
+  // confirmed. Called only after has_followers was true.
+  virtual void Confirm(const std::vector<Name>& /*names*/, Duration /*limit*/,
+                       Done<std::vector<std::string>> done) {
+    done(absl::UnimplementedError("this directory confirms no names"));
+  }
+
   // Sets a function that the backend may call when it has found the table after a failure. The
   // Directory then retries at once.
   virtual void OnFound(absl::AnyInvocable<void()> found) { (void)found; }

@@ -45,6 +45,9 @@ constexpr FieldMetric<DirectoryStats> kDirectory[] = {
      &DirectoryStats::watches_interrupted},
     {{"directory_watches_silent", kCounter, "Watches restarted because etcd did not respond"},
      &DirectoryStats::watches_silent},
+    {{"directory_subscriptions_unconfirmed", kCounter,
+      "Subscriptions that a publisher did not confirm in time"},
+     &DirectoryStats::subscriptions_unconfirmed},
 };
 
 constexpr FieldMetric<RegistryStats> kRegistry[] = {

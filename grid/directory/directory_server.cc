@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/creation_order.h"
+#include "grid/directory/internal/client/confirmation_queue.h"
 #include "grid/directory/internal/client/reregistration.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/epoch_range.h"
@@ -43,15 +44,19 @@ class ServedWatch final : public CreationNumber, public std::enable_shared_from_
         selector_(std::move(selector)),
         use_(use) {}
 
-  void Start(OpenWatches& open) {
+  // `node`: as for RegistryHost::StartWatch.
+  void Start(OpenWatches& open, const std::string& node) {
     if (over_) return;
     open_ = &open;
     open.watches.insert(shared_from_this());
     readers_ = open.readers.try_emplace(selector_.ToString()).first;
     ++readers_->second;
-    auto watch = open.host->StartWatch(selector_, use_, [gate = gate_, weak = weak_from_this()] {
-      gate->PostTo(weak, [](ServedWatch& self) { self.Pump(); });
-    });
+    auto watch = open.host->StartWatch(
+        selector_, use_,
+        [gate = gate_, weak = weak_from_this()] {
+          gate->PostTo(weak, [](ServedWatch& self) { self.Pump(); });
+        },
+        node);
     if (!watch.ok()) return Refuse(watch.status());
     watch_ = *std::move(watch);
     Pump();
@@ -69,9 +74,9 @@ class ServedWatch final : public CreationNumber, public std::enable_shared_from_
 
  private:
   void Pump() {
-    if (writing_ || over_) return;
+    if (writing_ || over_ || (pausing_ && !watch_->HasUrgentMark())) return;
     if (const absl::Status taken = TakeEvent(); !taken.ok()) return Refuse(taken);
-    if (!event_.has_value()) return;
+    if (!event_.has_value()) return WriteMark();
     WatchEventMessage message{.kind = KindOf(*event_),
                               .incomplete = event_->whole() && !event_->complete,
                               .feed = use_ == WatchUse::kFeed};
@@ -83,7 +88,19 @@ class ServedWatch final : public CreationNumber, public std::enable_shared_from_
              message.entries.size() < kEntriesPerMessage && TakeEvent().ok() &&
              event_.has_value() && KindOf(*event_) == message.kind);
     caught_up_ = !event_.has_value() && message.entries.size() < kEntriesPerMessage;
+    if (!event_.has_value()) AddMark(message);
     Write(message, !event_.has_value() && use_ == WatchUse::kLookup);
+  }
+
+  void WriteMark() {
+    WatchEventMessage message{.kind = WatchEventMessage::kPut, .feed = use_ == WatchUse::kFeed};
+    AddMark(message);
+    if (message.mark != 0) Write(message, /*last=*/false);
+  }
+
+  void AddMark(WatchEventMessage& message) {
+    message.follower = watch_->follower();
+    message.mark = watch_->TakeMark();
   }
 
   // Sets event_ if it is empty and an event is ready.
@@ -128,7 +145,8 @@ class ServedWatch final : public CreationNumber, public std::enable_shared_from_
 
   void OnWritten(const absl::Status& written, bool last) {
     if (over_ || !written.ok() || last) return End(absl::OkStatus());
-    if (!caught_up_ || readers_->second < kManyReaders) return Resume();
+    writing_ = false;
+    if (!caught_up_ || readers_->second < Followers::kManyReaders) return Resume();
     Clock& clock = open_->host->clock();
     if (!pause_.has_value()) {
       pause_.emplace(open_->io, clock, [this] {
@@ -136,14 +154,15 @@ class ServedWatch final : public CreationNumber, public std::enable_shared_from_
       });
     }
     pause_->Set(clock.Now() + kPause);
+    pausing_ = true;
+    Pump();
   }
   void Resume() {
-    writing_ = false;
+    pausing_ = false;
     Pump();
   }
 
-  // With this many readers of one selector, changes that follow a message gather during a pause.
-  static constexpr size_t kManyReaders = 40;
+  // With many readers of one selector, changes that follow a message gather during a pause.
   static constexpr std::chrono::milliseconds kPause{50};
 
   const std::shared_ptr<IoGate> gate_;
@@ -157,7 +176,7 @@ class ServedWatch final : public CreationNumber, public std::enable_shared_from_
   std::map<std::string, size_t>::iterator readers_;
   std::optional<LoopTimer> pause_;
   bool caught_up_ = false;  // no change waited behind the last message
-  bool writing_ = false;    // or pausing
+  bool writing_ = false, pausing_ = false;
   bool over_ = false;
 };
 
@@ -348,12 +367,54 @@ struct TableServer {
                   ? internal::Intercepted(context, CallAction::kFlush, "", serve)
                   : serve();
           if (!outcome.ok()) return ToOutcome(outcome.status());
+          if (outcome->entry.shared)
+            outcome->followed = table->HasFollowers(*internal::FromMessage(outcome->entry));
           return outcome;
         },
         // A lock and a few look-ups.
         {.run_on = RunOn::kIoThread, .priority = Priority::kControl});
   }
 };
+
+absl::StatusOr<std::vector<Name>> NamesToConfirm(const internal::ConfirmMessage& message,
+                                                 const Caller& caller) {
+  if (caller.is_client) return absl::PermissionDeniedError("a client holds no subscriptions");
+  if (message.names.size() > internal::kNamesPerConfirmation) {
+    return absl::InvalidArgumentError(absl::StrCat("a confirmation may have at most ",
+                                                   internal::kNamesPerConfirmation, " names"));
+  }
+  std::vector<Name> names;
+  for (const std::string& text : message.names) {
+    absl::StatusOr<Name> name = Name::Parse(text);
+    if (!name.ok()) return name.status();
+    names.push_back(*std::move(name));
+  }
+  return names;
+}
+
+absl::Status ServeConfirmations(Registrar& registrar, const std::shared_ptr<internal::IoGate>& gate,
+                                const std::weak_ptr<RegistryHost>& weak) {
+  using Reply = decltype(internal::kDirectoryConfirm)::Reply;
+  const auto serve = [gate, weak](const internal::ConfirmMessage& message, RequestContext& context,
+                                  Reply reply) {
+    const auto host = weak.lock();
+    if (host == nullptr) return reply(Gone());
+    if (message.names.empty()) {
+      host->OnApplied(context.caller().host, message.follower, message.mark);
+      return reply(Outcome());
+    }
+    absl::StatusOr<std::vector<Name>> names = NamesToConfirm(message, context.caller());
+    if (!names.ok()) return reply(ToOutcome(names.status()));
+    auto done = [gate, reply = std::move(reply)](std::vector<std::string> late) mutable {
+      auto respond = [reply = std::move(reply),
+                      outcome = Outcome{.late = std::move(late)}]() mutable { reply(outcome); };
+      gate->Post(std::move(respond));
+    };
+    host->Confirm(*std::move(names), context.caller().host, std::move(done));
+  };
+  return internal::kDirectoryConfirm.RegisterStarter(
+      registrar, serve, {.run_on = RunOn::kIoThread, .priority = Priority::kControl});
+}
 
 absl::Status ServeWatches(Registrar& registrar, const std::shared_ptr<internal::IoGate>& gate,
                           const std::weak_ptr<internal::OpenWatches>& open) {
@@ -373,7 +434,9 @@ absl::Status ServeWatches(Registrar& registrar, const std::shared_ptr<internal::
         const auto stop = [gate, ending = std::weak_ptr<ServedWatch>(watch)] {
           gate->PostTo(ending, [](ServedWatch& self) { self.End(absl::OkStatus()); });
         };
-        if (!gate->PostTo(open, [watch](internal::OpenWatches& all) { watch->Start(all); })) {
+        const std::string node = message.confirms ? context.caller().host : "";
+        if (!gate->PostTo(open,
+                          [watch, node](internal::OpenWatches& all) { watch->Start(all, node); })) {
           return watch->End(absl::OkStatus());
         }
         // Afterwards: what stops it at once comes behind its start.
@@ -448,6 +511,7 @@ absl::StatusOr<std::unique_ptr<DirectoryServer>> internal::DirectoryServerAccess
   status.Update(table.Serve(internal::kDirectoryEnd, ServeEnd));
   status.Update(table.Serve(internal::kDirectoryFlush, ServeFlush));
   status.Update(ServeWatches(registrar, server->gate_, server->open_));
+  status.Update(ServeConfirmations(registrar, server->gate_, server->host_));
   if (!status.ok()) return status;
   if (server->rounds_ != nullptr) server->rounds_->Start();
   return server;

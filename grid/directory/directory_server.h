@@ -1,6 +1,6 @@
 // DirectoryServer: the member that keeps the table of a hosted directory, in memory.
 //
-// It serves the table to its peers by the handlers 224 to 230 and 237, and to its own process by Backend.
+// It serves the table to its peers by the handlers 224 to 230, 237 and 253, and to its own process by Backend.
 // One member does this for the whole cluster; if there are several `hosts`, another takes over when
 // that one is lost. After a restart or a move the holders claim their registrations; until all have
 // done so, or a lease has passed, no other name is given out.

@@ -69,6 +69,11 @@ class PacedBackend final : public DirectoryBackend {
     return internal::kHostedWatchesBeforeFeeds;
   }
   bool complete() const override { return table_->complete(); }
+  bool has_followers() const override { return table_->has_followers(); }
+  void Confirm(const std::vector<Name>& names, Duration limit,
+               Done<std::vector<std::string>> done) override {
+    table_->Confirm(names, limit, std::move(done));
+  }
   void AddStats(DirectoryStats& stats) const override {
     table_->AddStats(stats);
     stats.request_limit += turns_.missed();

@@ -48,6 +48,7 @@ constexpr OwnHandler kOwnHandlers[] = {
     {reserved::kListHandlers, kStatus},
     {reserved::kConnections, kStatus, true},
     {reserved::kForward, kSend, true},
+    {reserved::kConfirmNames, kDiscover},
 };
 
 const OwnHandler* FindOwn(HandlerId handler, std::string_view subroute) {

@@ -38,9 +38,10 @@ inline constexpr HandlerId kReload = Own(249);   // gridnode's settings
 inline constexpr HandlerId kListHandlers = Own(250);
 inline constexpr HandlerId kConnections = Own(251);  // list connections, or close one
 inline constexpr HandlerId kForward = Own(252);      // a request that a member makes for its client
+inline constexpr HandlerId kConfirmNames = Own(253);  // publishers know of new subscriptions
 
 constexpr bool Contains(HandlerId id) {
-  return id.value() >= kRenewLease.value() && id.value() <= kForward.value();
+  return id.value() >= kRenewLease.value() && id.value() <= kConfirmNames.value();
 }
 
 }  // namespace grid::internal::reserved

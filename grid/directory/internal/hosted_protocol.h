@@ -1,5 +1,5 @@
 // Protocol of the hosted directory: the handlers of the serving member, and their messages. Ids 224
-// to 230, 237 and 240 are reserved for the handlers.
+// to 230, 237, 240 and 253 are reserved for the handlers.
 //
 // An error of the table is sent in the reply (Outcome), so that its code and the holder of the name
 // arrive whatever extensions the connection has. An error of the call itself means that the table
@@ -56,9 +56,11 @@ struct Outcome {
   bool reserved = false;
   uint64_t earlier = 0;
   std::vector<RefusedClaim> refused = {};
-  uint32_t lease_ms = 0;  // LeaseGrant::lease; missing in release 0.3 and earlier
+  uint32_t lease_ms = 0;               // LeaseGrant::lease; missing in release 0.3 and earlier
+  bool followed = false;               // of a registration: DirectoryBackend::has_followers
+  std::vector<std::string> late = {};  // of a confirmation
   MSGPACK_DEFINE_MAP(code, text, fresh, count, entry, holder, keeper, table, reserved, earlier,
-                     refused, lease_ms);
+                     refused, lease_ms, followed, late);
 };
 Outcome ToOutcome(const absl::Status& status);
 absl::Status StatusOf(const Outcome& outcome);
@@ -105,7 +107,15 @@ struct WatchMessage {
   bool cache = false;  // WatchUse::kCache; missing in release 0.4 and earlier
   // WatchUse::kFeed: its selector. `selector` then matches nothing, for leaders up to release 0.7.
   std::string feed = {};
-  MSGPACK_DEFINE_MAP(selector, follow, cache, feed);
+  bool confirms = false;  // the reader confirms marks; missing in release 0.8 and earlier
+  MSGPACK_DEFINE_MAP(selector, follow, cache, feed, confirms);
+};
+
+// A member asks for the confirmation of `names`, or the reader of a watch has applied a mark.
+struct ConfirmMessage {
+  std::vector<std::string> names = {};
+  uint64_t follower = 0, mark = 0;
+  MSGPACK_DEFINE_MAP(names, follower, mark);
 };
 // Changes of one kind, in order; or a kAll event, which may take several messages.
 struct WatchEventMessage {
@@ -116,8 +126,9 @@ struct WatchEventMessage {
   bool incomplete = false;  // of kAll: see DirectoryBackend::complete
   // The watch ends, as the directory is kept by that host; at most one. Without entries.
   std::vector<std::string> keeper = {};
-  bool feed = false;  // confirms WatchMessage::feed
-  MSGPACK_DEFINE_MAP(kind, more, entries, incomplete, keeper, feed);
+  bool feed = false;                // confirms WatchMessage::feed
+  uint64_t follower = 0, mark = 0;  // a mark follows the entries (server/followers.h); 0: none
+  MSGPACK_DEFINE_MAP(kind, more, entries, incomplete, keeper, feed, follower, mark);
 };
 // Most entries in one message: 256 of the largest are some 5 MiB.
 inline constexpr size_t kEntriesPerMessage = 256;
@@ -135,6 +146,7 @@ inline constexpr SingleHandler<NoPayload, Outcome> kDirectoryFlush{reserved::kFl
 inline constexpr SingleHandler<ReregisterMessage, Outcome> kDirectoryReregister{
     reserved::kReregisterNames};
 inline constexpr SingleHandler<VoteRequest, VoteResponse> kDirectoryVote{reserved::kVote};
+inline constexpr SingleHandler<ConfirmMessage, Outcome> kDirectoryConfirm{reserved::kConfirmNames};
 
 }  // namespace grid::internal
 

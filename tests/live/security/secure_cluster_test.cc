@@ -182,6 +182,7 @@ std::vector<Row> Rows() {
       {250, "list handlers", "OM", Calls(in::kOfferedHandlers, {})},
       {251, "list connections", "OM", Calls(in::kConnections, {})},
       {251, "disconnect", "OM", Calls(in::kConnections, {.close = 999})},
+      {253, "confirm a mark", "COM", Calls(in::kDirectoryConfirm, {.follower = 1, .mark = 1})},
       // Last, since they change the node.
       {235, "drain", "OM", Calls(in::kMemberDrain, {})},
       {248, "drain", "OM", operate("drain", "")},

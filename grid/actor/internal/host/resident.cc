@@ -112,6 +112,15 @@ void Resident::StartUpdate(Attributes attributes, std::chrono::milliseconds time
   Refuse(std::move(completion), absl::FailedPreconditionError("it has ended"));
 }
 
+void Resident::AwaitPublishers(bool spends_credit, Completion<absl::Status> completion) {
+  {
+    std::lock_guard lock(mutex_);
+    if (registration_.has_followers())
+      return registration_.StartConfirm(spends_credit, std::move(completion));
+  }
+  completion(absl::OkStatus());
+}
+
 void Resident::Refuse(Completion<absl::Status> completion, absl::Status why) {
   const CallGate::Pass pass(runtime_->gate);
   if (!pass) return completion.Post(std::move(why));

@@ -60,6 +60,9 @@ class Resident final : public std::enable_shared_from_this<Resident> {
   void StartWait(Completion<absl::Status> completion);
   void StartUpdate(Attributes attributes, std::chrono::milliseconds timeout,
                    Completion<absl::Status> completion);
+  // Completes once the publishers of other nodes know of this subscription, perhaps inside this call.
+  // See ConfirmationQueue for the credit.
+  void AwaitPublishers(bool spends_credit, Completion<absl::Status> completion);
   // Marks the registration kDraining, so that resolvers skip it. `member_stops`: also with
   // kMemberStops. `done` is called when the directory has responded.
   void MarkDraining(

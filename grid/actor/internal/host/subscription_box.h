@@ -34,11 +34,15 @@ class SubscriptionBox final : public ResidentBox {
   SubscriptionBox(ResidentBox& actor, Holding holding, const Name& subscriber)
       : ResidentBox(actor.runtime(), subscriber, MailboxOptions(), Holding::kShared),
         actor_(actor.weak_from_this()),
+        actor_epoch_(actor.epoch()),
         actor_lease_(holding == Holding::kExclusive ? std::optional(actor.lease()) : std::nullopt),
         registered_(std::make_shared<WaitingList>(runtime_->control)) {}
 
   WaitingList& registered() { return *registered_; }
   bool closed() const { return closed_; }
+  uint64_t actor_epoch() const { return actor_epoch_; }
+  // The actor; null once the subscription has ended.
+  std::shared_ptr<ResidentBox> Receiver() const { return closed_ ? nullptr : actor_.lock(); }
   bool actor_lost_its_name() const { return actor_lease_.has_value() && !actor_lease_->valid(); }
   void End(Ending ending) {
     ending_ = ending;
@@ -81,10 +85,10 @@ class SubscriptionBox final : public ResidentBox {
   }
 
  private:
-  std::shared_ptr<ResidentBox> Receiver() const { return closed_ ? nullptr : actor_.lock(); }
   void Wake() override {}
 
   const std::weak_ptr<ResidentBox> actor_;
+  const uint64_t actor_epoch_;
   const std::optional<LeaseToken> actor_lease_;  // of an exclusive actor
   const std::shared_ptr<WaitingList> registered_;
   std::atomic<bool> closed_{false}, released_{false}, older_publisher_{false}, older_sender_{false};

@@ -53,6 +53,10 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
              Completion<absl::StatusOr<ActorHandle>> completion);
   void OpenMailbox(const Name& name, const ActorOptions& options,
                    Completion<absl::StatusOr<Mailbox>> completion);
+  // Starts the actor of Node::Subscribe under a name that is never used again, and then calls
+  // Resident::AwaitPublishers.
+  void StartSubscriber(std::string_view topic, ActorFactory factory, bool spends_credit,
+                       Completion<absl::StatusOr<ActorHandle>> completion);
   // Holds the name of `box` until that has stopped.
   void Subscribe(const std::shared_ptr<SubscriptionBox>& box,
                  const std::vector<std::string>& trusted_callers);
@@ -64,6 +68,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   const std::shared_ptr<RecipientsContext>& env() const { return env_; }
   TopicTable& publishers() { return publishers_; }
   void SetCalleeStarter(CalleeStarter starter) { env_->SetCalleeStarter(std::move(starter)); }
+  std::vector<std::shared_ptr<Resident>> All(const Path& path = Path::Root()) const;
   std::vector<Entry> List() const;
   size_t MarkAllDraining();
   void Stop(Completion<absl::Status> completion) {
@@ -150,7 +155,6 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void NoteStop(Duration limit) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void CutBacklogs();
   void Forget(const Resident& gone) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  std::vector<std::shared_ptr<Resident>> All(const Path& path = Path::Root()) const;
   void CountInKind(const Name& name, bool added) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void AddBacklogs(ActorStats& stats) const;
   void StopAll(StopMode mode);

@@ -400,7 +400,7 @@ struct DirectoryCore::RegisterOperation {
   Completion<absl::StatusOr<Registration>> completion;
   std::optional<Entry> entry = std::nullopt;  // what we got
   bool unanswered = false;                    // sent, and what became of it is not known
-  bool over = false;
+  bool over = false, has_followers = false;
 };
 
 void DirectoryCore::Register(RegisterCall call, TimePoint deadline, Cancellation& cancellation,
@@ -466,6 +466,7 @@ void DirectoryCore::AttemptRegister(const std::shared_ptr<RegisterOperation>& op
           operation->unanswered = was_unanswered;
         if (absl::IsAborted(entry.status())) self->Renew();
         if (entry.ok()) operation->entry = *entry;
+        operation->has_followers = self->backend_->has_followers();
         done(entry.status());
       });
 }
@@ -500,7 +501,7 @@ void DirectoryCore::FinishRegister(RegisterOperation& operation, absl::Status st
   }
   SawEpoch(operation.entry->epoch);
   auto hold = std::make_shared<HeldRegistration>(shared_from_this(), *std::move(operation.entry),
-                                                 call.request, until_);
+                                                 call.request, until_, operation.has_followers);
   holds_.insert(hold);
   operation.completion.Complete(&io_, Registration(std::move(hold)));
 }
@@ -625,6 +626,7 @@ void DirectoryCore::EndAll(const absl::Status& why) {
   lapse_timer_.reset();
   probe_timer_.reset();
   LoseAll(why);
+  confirmations_.Close();
   const auto loops = loops_;
   for (const auto& loop : loops) loop->End(why);
   const auto watches = watches_;

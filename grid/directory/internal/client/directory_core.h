@@ -40,6 +40,7 @@
 #include "grid/directory/directory.h"
 #include "grid/directory/directory_backend.h"
 #include "grid/directory/directory_options.h"
+#include "grid/directory/internal/client/confirmation_queue.h"
 #include "grid/directory/internal/client/reregistration.h"
 #include "grid/directory/internal/client/retry_loop.h"
 #include "grid/loop/io_gate.h"
@@ -88,6 +89,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   // --- For operations, registrations and watches ---
 
   DirectoryBackend& backend() { return *backend_; }
+  ConfirmationQueue& confirmations() { return confirmations_; }
   std::mt19937_64& random() { return random_; }
   void Log(LogLevel level, std::string_view what) const;
 
@@ -183,6 +185,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   int64_t detached_ = 0;
   std::atomic<size_t> system_names_{0};  // among the registrations
   Reregistration claims_{*this};
+  ConfirmationQueue confirmations_{*this};
   size_t deregistering_ = 0;  // Deregisters that have not been answered
   uint64_t last_request_ = 0;
   uint64_t seen_epoch_ = 0;

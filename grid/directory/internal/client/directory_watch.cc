@@ -27,17 +27,26 @@ void DirectoryWatch::Wake() {
 }
 
 void DirectoryWatch::Subscribe() {
-  subscription_.reset();
+  // End a cache's old subscription last, so that the leader knows at all times that it has a follower.
+  if (use_ == WatchUse::kReader) subscription_.reset();
   subscription_ = core_->backend().Subscribe(view_.selector(), *this);
 }
 
 std::optional<WatchEvent> DirectoryWatch::Take() {
-  if (!view_.ready()) return std::nullopt;
-  return view_.Take();
+  if (view_.ready()) return view_.Take();
+  // Confirm the mark, because a reader that asks for more has applied the earlier events.
+  if (applied_ != nullptr) std::exchange(applied_, nullptr)();
+  return std::nullopt;
+}
+
+void DirectoryWatch::OnMark(absl::AnyInvocable<void()> applied) {
+  applied_ = std::move(applied);
+  Deliver();
 }
 
 void DirectoryWatch::OnEnded() {
   retry_.reset();
+  applied_ = nullptr;
   subscription_.reset();
   SetInterrupted(false);
   core_->Forget(this);

@@ -34,6 +34,7 @@ class DirectoryWatch final : public CreationNumber,
   void OnPut(Entry entry) override;
   void OnRemove(const Name& name, uint64_t epoch) override;
   void OnEnd(absl::Status why) override;
+  void OnMark(absl::AnyInvocable<void()> applied) override;
   WatchUse use() const override { return use_; }
 
  private:
@@ -46,6 +47,7 @@ class DirectoryWatch final : public CreationNumber,
   const WatchUse use_;
   WatchView view_;
   bool interrupted_ = false;
+  absl::AnyInvocable<void()> applied_;  // of the last mark; null once it was called
   // From Start to the end.
   std::optional<RetryTimer> retry_;
   std::unique_ptr<Subscription> subscription_;

@@ -12,11 +12,12 @@ absl::Status BeingClaimed() { return absl::UnavailableError("the name is being r
 }  // namespace
 
 HeldRegistration::HeldRegistration(std::shared_ptr<DirectoryCore> core, Entry entry,
-                                   uint64_t request, TimePoint until)
+                                   uint64_t request, TimePoint until, bool has_followers)
     : core_(std::move(core)),
       request_(request),
       token_(std::make_shared<LeaseToken::State>(core_->options().clock, until)),
       system_(entry.name.realm() == kSystemRealm),
+      has_followers_(has_followers),
       entry_(std::move(entry)) {
   FollowSession();
 }
@@ -73,6 +74,13 @@ void HeldRegistration::Update(Attributes attributes, TimePoint deadline, Cancell
     completion.Complete(&self->core_->io(), std::move(status));
   };
   core_->Run(deadline, cancellation, std::move(attempt), std::move(finished));
+}
+
+void HeldRegistration::StartConfirm(bool spends_credit, Completion<absl::Status> completion) {
+  core_->gate()->Begin(std::move(completion), [core = core_, name = entry().name, spends_credit](
+                                                  Completion<absl::Status> done, Cancellation&) {
+    core->confirmations().Add(name, spends_credit, std::move(done));
+  });
 }
 
 void HeldRegistration::StartRelease(Completion<absl::Status> completion) {

@@ -24,13 +24,15 @@ class HeldRegistration final : public CreationNumber,
                                public std::enable_shared_from_this<HeldRegistration> {
  public:
   HeldRegistration(std::shared_ptr<DirectoryCore> core, Entry entry, uint64_t request,
-                   TimePoint until);
+                   TimePoint until, bool has_followers);
 
   Entry entry() const override;
   LeaseToken token() const override { return LeaseToken(token_); }
   void StartUpdate(Attributes attributes, std::chrono::milliseconds timeout,
                    Completion<absl::Status> completion) override;
   void StartRelease(Completion<absl::Status> completion) override;
+  bool has_followers() const override { return has_followers_; }
+  void StartConfirm(bool spends_credit, Completion<absl::Status> completion) override;
 
   bool system() const { return system_; }
   bool over() const { return over_; }
@@ -55,6 +57,7 @@ class HeldRegistration final : public CreationNumber,
   const uint64_t request_;
   const std::shared_ptr<LeaseToken::State> token_;
   const bool system_;  // its name is in kSystemRealm
+  const bool has_followers_;
   bool attached_ = true;
   bool claiming_ = false;
   bool updating_ = false;

@@ -55,13 +55,15 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
                              {.selector = feed ? Selector().ToString() : selector.ToString(),
                               .follow = follow_,
                               .cache = sink_.use() == WatchUse::kCache,
-                              .feed = feed ? selector.ToString() : ""},
+                              .feed = feed ? selector.ToString() : "",
+                              .confirms = true},
                              {.timeout = timeout, .priority = Priority::kControl});
     if (!stream.ok()) {
       gate_->PostTo(weak_from_this(),
                     [why = stream.status()](WatchReader& self) { self.End(why); });
       return;
     }
+    server_ = server;
     stream_.emplace(*std::move(stream));
     Read();
   }
@@ -88,8 +90,16 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
       return End(follow_ ? absl::UnavailableError("the directory ended the watch")
                          : absl::OkStatus());
     }
+    const ConfirmMessage applied{.follower = (*message)->follower, .mark = (*message)->mark};
     const absl::Status taken = Take(**std::move(message));
     if (!taken.ok()) return End(taken);
+    if (!over_ && applied.mark != 0) {
+      // Ignore a failure, because the leader stops waiting by itself.
+      sink_.OnMark([server = server_, applied] {
+        kDirectoryConfirm.Call(server, applied, {.priority = Priority::kControl},
+                               [](const absl::StatusOr<Outcome>&) {});
+      });
+    }
     if (!over_) Read();
   }
 
@@ -135,6 +145,7 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
   const std::shared_ptr<IoGate> gate_;
   const bool follow_;
   SubscriptionSink& sink_;
+  Connection server_;
   std::optional<WatchReaderStream> stream_;
   std::vector<Entry> all_;  // what has come of a kAll in several parts
   bool complete_ = true;    // as the last kAll has said
@@ -203,7 +214,19 @@ class HostedBackend final : public DirectoryBackend {
 
   void Register(RegisterCall call, Duration limit, Done<Entry> done) override {
     Ask(kDirectoryRegister, ToRegisterMessage(call), limit, std::move(done),
-        [](const Outcome& outcome) { return FromMessage(outcome.entry); });
+        [this](const Outcome& outcome) {
+          has_followers_ = outcome.followed;
+          return FromMessage(outcome.entry);
+        });
+  }
+  bool has_followers() const override { return has_followers_; }
+
+  void Confirm(const std::vector<Name>& names, Duration limit,
+               Done<std::vector<std::string>> done) override {
+    ConfirmMessage message;
+    for (const Name& name : names) message.names.push_back(name.text());
+    Ask(kDirectoryConfirm, message, limit, std::move(done),
+        [](const Outcome& outcome) { return outcome.late; });
   }
 
   void Reregister(std::vector<RegisterCall> calls, Duration limit,
@@ -325,7 +348,7 @@ class HostedBackend final : public DirectoryBackend {
   asio::io_context& io_;
   const std::shared_ptr<IoGate> gate_;
   uint64_t last_ = 0;
-  bool complete_ = true;
+  bool complete_ = true, has_followers_ = false;
   // Only we hold what waits, so that it goes with us, on the directory's thread.
   const std::shared_ptr<Questions> asked_ = std::make_shared<Questions>();
   std::map<uint64_t, HostedResolve> resolving_;

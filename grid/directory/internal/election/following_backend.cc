@@ -40,6 +40,7 @@ class FollowingBackend::Following final : public CreationNumber,
   void OnPut(Entry entry) override { sink_.OnPut(std::move(entry)); }
   void OnRemove(const Name& name, uint64_t epoch) override { sink_.OnRemove(name, epoch); }
   WatchUse use() const override { return sink_.use(); }
+  void OnMark(absl::AnyInvocable<void()> applied) override { sink_.OnMark(std::move(applied)); }
   void OnEnd(absl::Status why) override {
     owner_.subscriptions_.erase(this);
     sink_.OnEnd(owner_.OnFailure(std::move(why), false));  // may destroy this
@@ -193,6 +194,11 @@ void FollowingBackend::Reregister(std::vector<RegisterCall> calls, Duration limi
                                   Done<std::vector<absl::Status>> done) {
   current_->Reregister(std::move(calls), limit, Follow(std::move(done)));
 }
+void FollowingBackend::Confirm(const std::vector<Name>& names, Duration limit,
+                               Done<std::vector<std::string>> done) {
+  current_->Confirm(names, limit, Follow(std::move(done)));
+}
+
 void FollowingBackend::Update(UpdateCall call, Duration limit, StatusDone done) {
   current_->Update(std::move(call), limit, Follow(std::move(done)));
 }

@@ -53,6 +53,9 @@ class FollowingBackend final : public DirectoryBackend {
   std::unique_ptr<Subscription> Subscribe(const Selector& selector,
                                           SubscriptionSink& sink) override;
   void OnFound(absl::AnyInvocable<void()> found) override { found_ = std::move(found); }
+  bool has_followers() const override { return current_->has_followers(); }
+  void Confirm(const std::vector<Name>& names, Duration limit,
+               Done<std::vector<std::string>> done) override;
   void Close() override;
 
  private:

@@ -17,9 +17,12 @@ class LocalSubscription final : public std::enable_shared_from_this<LocalSubscri
     absl::StatusOr<std::unique_ptr<RegistryHost::Watch>> watch = Unreachable();
     if (host_->Reachable(member_)) {
       // On the thread of whoever changes the table.
-      watch = host_->StartWatch(selector, sink_->use(), [gate = gate_, weak = weak_from_this()] {
-        gate->PostTo(weak, [](LocalSubscription& self) { self.Drain(); });
-      });
+      watch = host_->StartWatch(
+          selector, sink_->use(),
+          [gate = gate_, weak = weak_from_this()] {
+            gate->PostTo(weak, [](LocalSubscription& self) { self.Drain(); });
+          },
+          member_);
     }
     if (watch.ok()) {
       watch_ = *std::move(watch);
@@ -41,7 +44,7 @@ class LocalSubscription final : public std::enable_shared_from_this<LocalSubscri
       absl::StatusOr<std::optional<WatchEvent>> next = watch_->Take();
       if (!next.ok()) return End(next.status());
       std::optional<WatchEvent> event = *std::move(next);
-      if (!event.has_value()) return;
+      if (!event.has_value()) return PassMark();
       if (event->whole()) {
         event->complete ? sink_->OnAll(std::move(event->entries))
                         : sink_->OnIncomplete(std::move(event->entries));
@@ -51,6 +54,13 @@ class LocalSubscription final : public std::enable_shared_from_this<LocalSubscri
         sink_->OnPut(std::move(event->entries[0]));
       }
     }
+  }
+
+  void PassMark() {
+    const uint64_t mark = watch_->TakeMark();
+    if (mark == 0) return;
+    sink_->OnMark(
+        std::bind_front(&RegistryHost::OnApplied, host_, member_, watch_->follower(), mark));
   }
 
   void End(const absl::Status& why) {
@@ -85,7 +95,21 @@ void LocalBackend::Renew(LeaseCall call, Duration /*limit*/, Done<LeaseGrant> do
   Ask(std::move(done), &Registry::Renew, call);
 }
 void LocalBackend::Register(RegisterCall call, Duration /*limit*/, Done<Entry> done) {
-  Ask(std::move(done), &Registry::Register, call);
+  auto answered = [this, done = std::move(done)](absl::StatusOr<Entry> entry) mutable {
+    has_followers_ = entry.ok() && host_->HasFollowers(*entry);
+    done(std::move(entry));
+  };
+  Ask(std::move(answered), &Registry::Register, call);
+}
+
+void LocalBackend::Confirm(const std::vector<Name>& names, Duration /*limit*/,
+                           Done<std::vector<std::string>> done) {
+  host_->Confirm(names, member_,
+                 [gate = gate_, done = std::move(done)](std::vector<std::string> late) mutable {
+                   gate->Post([gate, done = std::move(done), late = std::move(late)]() mutable {
+                     if (!gate->closed()) done(std::move(late));
+                   });
+                 });
 }
 void LocalBackend::Reregister(std::vector<RegisterCall> calls, Duration /*limit*/,
                               Done<std::vector<absl::Status>> done) {
@@ -112,6 +136,7 @@ void LocalBackend::Flush(Duration /*limit*/, Done<uint64_t> done) {
   Ask(std::move(done), &Registry::Flush);
 }
 void LocalBackend::Resolve(Selector selector, Duration /*limit*/, Done<std::vector<Entry>> done) {
+  host_->OnLookup(member_, selector);
   // The table may become complete before the answer arrives, but the answer does not.
   auto answered = [this, complete = host_->Complete(),
                    done = std::move(done)](absl::StatusOr<std::vector<Entry>> found) mutable {

@@ -36,6 +36,9 @@ class LocalBackend final : public DirectoryBackend {
   std::unique_ptr<Subscription> Subscribe(const Selector& selector,
                                           SubscriptionSink& sink) override;
   std::optional<size_t> WatchesBeforeFeeds() const override { return kHostedWatchesBeforeFeeds; }
+  bool has_followers() const override { return has_followers_; }
+  void Confirm(const std::vector<Name>& names, Duration limit,
+               Done<std::vector<std::string>> done) override;
   void Close() override { gate_->Close(); }
 
  private:
@@ -46,7 +49,8 @@ class LocalBackend final : public DirectoryBackend {
   const std::shared_ptr<RegistryHost> host_;
   const std::shared_ptr<IoGate> gate_;  // closed: answers are dropped
   const std::string member_;
-  bool complete_ = true;  // at the last Resolve
+  bool complete_ = true;        // at the last Resolve
+  bool has_followers_ = false;  // at the last Register
 };
 
 }  // namespace grid::internal

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/if_alive.h"
 #include "grid/loop/io_strand.h"
 
 namespace grid::internal {
@@ -103,6 +104,7 @@ RegistryStats RegistryHost::Stats() const {
 }
 
 void RegistryHost::StartTimer(boost::asio::io_context& io) {
+  alarms_ = std::make_shared<Alarms>(io, clock_);
   PostTo(io, [self = shared_from_this(), &io] {
     self->timer_.emplace(io, *self->clock_, [host = self.get()] { host->Expire(); });
     self->Expire();
@@ -110,6 +112,7 @@ void RegistryHost::StartTimer(boost::asio::io_context& io) {
 }
 
 void RegistryHost::StopTimer(boost::asio::io_context& io) {
+  alarms_->Close();
   PostTo(io, [self = shared_from_this()] { self->timer_.reset(); });
 }
 
@@ -142,26 +145,66 @@ bool RegistryHost::Reachable(const std::string& member) const {
   return !unreachable_.contains(member);
 }
 
+// --- Confirmations ---
+
+bool RegistryHost::HasFollowers(const Entry& entry) {
+  std::lock_guard lock(mutex_);
+  return entry.holding == Holding::kShared && followers_.AnyUses(entry.name, entry.member);
+}
+
+void RegistryHost::Confirm(std::vector<Name> names, std::string member, Followers::Done done) {
+  std::lock_guard lock(mutex_);
+  const uint64_t request = followers_.Confirm(std::move(names), std::move(member), std::move(done));
+  alarms_->After(Followers::kLongestWait,
+                 IfAlive(this, &RegistryHost::ExpireConfirmation, request));
+}
+
+void RegistryHost::ExpireConfirmation(uint64_t request) {
+  std::lock_guard lock(mutex_);
+  followers_.Expire(request);
+}
+
+void RegistryHost::OnLookup(const std::string& node, const Selector& selector) {
+  std::lock_guard lock(mutex_);
+  if (selector.under().has_value()) followers_.OnLookup(node, *selector.under());
+}
+
+void RegistryHost::OnApplied(const std::string& node, uint64_t follower, uint64_t mark) {
+  std::lock_guard lock(mutex_);
+  followers_.OnApplied(node, follower, mark);
+}
+
 // --- Watches ---
 
 absl::StatusOr<std::unique_ptr<RegistryHost::Watch>> RegistryHost::StartWatch(
-    const Selector& selector, WatchUse use, absl::AnyInvocable<void()> ready) {
+    const Selector& selector, WatchUse use, absl::AnyInvocable<void()> ready,
+    const std::string& node) {
+  if (use == WatchUse::kLookup) OnLookup(node, selector);
   const auto shared = std::make_shared<absl::AnyInvocable<void()>>(std::move(ready));
-  return With([&](Registry& table, TimePoint now)
-                  ABSL_NO_THREAD_SAFETY_ANALYSIS -> absl::StatusOr<std::unique_ptr<Watch>> {
-                    auto watch = table.StartWatch(
-                        selector, [shared] { (*shared)(); }, now, use);
-                    if (!watch.ok()) return watch.status();
-                    std::unique_ptr<Watch> started(
-                        new Watch(shared_from_this(), shared, *std::move(watch)));
-                    watches_.insert(started.get());
-                    return started;
-                  });
+  std::lock_guard lock(mutex_);
+  if (!Keeps()) return Refusal();
+  const TimePoint now = clock_->Now();
+  auto watch = registry_->StartWatch(
+      selector, [shared] { (*shared)(); }, now, use);
+  if (!watch.ok()) return watch.status();
+  std::unique_ptr<Watch> started(new Watch(shared_from_this(), shared, *std::move(watch)));
+  watches_.insert(started.get());
+  const bool caches = use != WatchUse::kReader && use != WatchUse::kLookup;
+  if (!caches || node.empty() || !selector.under().has_value()) return started;
+  const auto send = [to = started.get()](uint64_t mark, bool urgent) {
+    to->mark_ = std::max(to->mark_, mark);
+    to->urgent_ |= urgent;
+    (*to->ready_)();
+  };
+  const bool by_lookups = use == WatchUse::kFeed && registry_->IsComplete(now);
+  started->follower_ = followers_.Add(node, *selector.under(), by_lookups, send);
+  return started;
 }
 
 RegistryHost::Watch::~Watch() {
   std::lock_guard lock(host_->mutex_);
   host_->watches_.erase(this);
+  host_->followers_.Remove(follower_);
   watch_.reset();
 }
 
@@ -172,6 +215,18 @@ absl::StatusOr<std::optional<WatchEvent>> RegistryHost::Watch::Take() {
   WatchEvent event = watch_->Take();
   if (event.whole()) event.complete = host_->registry_->IsComplete(host_->clock_->Now());
   return event;
+}
+
+uint64_t RegistryHost::Watch::TakeMark() {
+  std::lock_guard lock(host_->mutex_);
+  if (watch_ == nullptr || watch_->ready()) return 0;
+  urgent_ = false;
+  return std::exchange(mark_, 0);
+}
+
+bool RegistryHost::Watch::HasUrgentMark() {
+  std::lock_guard lock(host_->mutex_);
+  return urgent_;
 }
 
 }  // namespace grid::internal

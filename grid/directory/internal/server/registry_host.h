@@ -26,7 +26,9 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "grid/base/creation_order.h"
+#include "grid/directory/internal/server/followers.h"
 #include "grid/directory/registry.h"
+#include "grid/loop/alarms.h"
 #include "grid/loop/loop_timer.h"
 
 namespace grid::internal {
@@ -82,12 +84,22 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   void SetReachable(const std::string& member, bool reachable);
   bool Reachable(const std::string& member) const;
 
+  // As in Followers. `done` is called with the lock held, on any thread: it may only post.
+  bool HasFollowers(const Entry& entry);
+  void Confirm(std::vector<Name> names, std::string member, Followers::Done done);
+  void OnLookup(const std::string& node, const Selector& selector);
+  void OnApplied(const std::string& node, uint64_t follower, uint64_t mark);
+
   // A watch; ends when it is destroyed.
   class Watch : public CreationNumber {
    public:
     ~Watch();
     // The next event, if there is one; NotLeaderError ends the watch.
     absl::StatusOr<std::optional<WatchEvent>> Take();
+    // The mark that follows the events taken so far; 0: none, or further events come first.
+    uint64_t TakeMark();
+    bool HasUrgentMark();
+    uint64_t follower() const { return follower_; }
 
    private:
     friend class RegistryHost;
@@ -98,14 +110,19 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
     const std::shared_ptr<RegistryHost> host_;
     const std::shared_ptr<absl::AnyInvocable<void()>> ready_;
     std::unique_ptr<Registry::Watch> watch_;  // null: its table has gone
+    uint64_t follower_ = 0;                   // its id in Followers; 0: none
+    uint64_t mark_ = 0;
+    bool urgent_ = false;
   };
   // `ready` is called with the lock held, on any thread: it may only post. The first event is there
-  // at once, without a call of `ready`.
+  // at once, without a call of `ready`. `node` is the reader, if it confirms marks.
   absl::StatusOr<std::unique_ptr<Watch>> StartWatch(const Selector& selector, WatchUse use,
-                                                    absl::AnyInvocable<void()> ready);
+                                                    absl::AnyInvocable<void()> ready,
+                                                    const std::string& node = {});
 
  private:
   void Expire();
+  void ExpireConfirmation(uint64_t request);
   bool Keeps() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status Refusal() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Drop() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -120,6 +137,8 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   size_t referred_ ABSL_GUARDED_BY(mutex_) = 0;  // callers
   std::set<Watch*, OldestFirst> watches_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> unreachable_ ABSL_GUARDED_BY(mutex_);
+  Followers followers_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<Alarms> alarms_;  // set by StartTimer
 };
 
 }  // namespace grid::internal
