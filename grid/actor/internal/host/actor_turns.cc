@@ -245,7 +245,7 @@ void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour,
 
 bool ActorCell::MayContinue(const TurnClock& time) {
   return stopping() == Stopping::kNo && !alarm_due_.load(std::memory_order_acquire) &&
-         actor_->replaced_.empty() && Holds(time.lease_now());
+         !closed_to_others() && actor_->replaced_.empty() && Holds(time.lease_now());
 }
 
 std::optional<TimePoint> ActorCell::IdleSince() {

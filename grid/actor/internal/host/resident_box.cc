@@ -3,6 +3,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/rejections.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 
@@ -52,6 +53,10 @@ ResidentBox::ResidentBox(std::shared_ptr<ActorRuntime> runtime, Name name,
 // --- Letters ---
 
 bool ResidentBox::Put(Letter&& letter) {
+  if (closed_to_others() && letter.sender->process.connection != 0) [[unlikely]] {
+    RefuseClosed(letter);
+    return false;
+  }
   if (letter.arrived == TimePoint()) letter.arrived = runtime_->clock->Now();
   return (letter.acknowledge == Acknowledgement::kProcessed && Queue(letter)) ||
          PutAndSettle(letter);
@@ -153,14 +158,14 @@ void ResidentBox::Settle(Letter& letter, MailboxQueue::PutResult& put) const {
   if (put.outcome == Outcome::kNoCredit && !RefuseLate(letter, runtime_->clock->Now())) {
     Count(runtime_->counters[&ActorStats::waiting_rejected]);
     letter.reply.Refuse(absl::ResourceExhaustedError(absl::StrCat(
-        name_.text(), ": the mailbox is full, and ", mailbox_.max_waiting, " messages or ",
+        name_.text(), kMailboxIsFull, ", and ", mailbox_.max_waiting, " messages or ",
         mailbox_.max_bytes, " bytes wait for room (MailboxOptions::max_waiting, max_bytes)")));
   }
 }
 
 absl::Status ResidentBox::FullError() const {
   return absl::ResourceExhaustedError(
-      absl::StrCat(name_.text(), ": the mailbox is full: ", mailbox_.capacity, " messages or ",
+      absl::StrCat(name_.text(), kMailboxIsFull, ": ", mailbox_.capacity, " messages or ",
                    mailbox_.max_bytes, " bytes (MailboxOptions::capacity, max_bytes)"));
 }
 

@@ -87,6 +87,9 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   // A stop that the library begins: as Stop(kAfterQueue), but an actor with a stop hook keeps serving
   // until it has a permit.
   virtual void Retire() { Stop(StopMode::kAfterQueue); }
+  // From now on other nodes find it closed, and only this node's messages arrive.
+  void CloseToOthers() { closed_to_others_ = true; }
+  bool closed_to_others() const { return closed_to_others_.load(std::memory_order_relaxed); }
   // Notes that a caller waits for the end. That caller may be a stop hook (HookPermits).
   void MarkStopAwaited() { stop_awaited_ = true; }
   // The lease is lost. An exclusive holder is killed, with kAborted.
@@ -131,7 +134,7 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   const std::shared_ptr<BoxAnswers> answers_;
   std::atomic<bool> alarm_due_{false};            // set with the lock
   mutable std::atomic<bool> has_refused_{false};  // the closed mailbox has refused a message
-  std::atomic<bool> stop_awaited_{false};
+  std::atomic<bool> stop_awaited_{false}, closed_to_others_{false};
 
   LightMutex mutex_;
   MailboxQueue queue_ ABSL_GUARDED_BY(mutex_);

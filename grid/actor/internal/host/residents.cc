@@ -10,10 +10,12 @@
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_options.h"
+#include "grid/actor/internal/rejections.h"
 #include "grid/actor/target.h"
 #include "grid/base/abseil_compat.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/prefetch.h"
+#include "grid/base/text.h"
 
 namespace grid::internal {
 
@@ -104,7 +106,11 @@ void Residents::Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox>
     seen = least_epoch_.load();
     while (seen > epoch && !least_epoch_.compare_exchange_weak(seen, epoch)) {
     }
-    shard.slots[name.text()].push_back(std::move(slot));
+    Slots& holders = shard.slots[name.text()];
+    for (const Slot& other : holders) {
+      if (other.box == slot.box) slot.first_epoch = other.first_epoch;
+    }
+    holders.push_back(std::move(slot));
   }
   DeliverEarly(name);
 }
@@ -294,13 +300,24 @@ bool Residents::KeepEarly(Shard& shard, const LocalDelivery& to, Letter& letter,
   return true;
 }
 
+bool Residents::HasRegisteredAgain(const LocalDelivery& to) {
+  Shard& shard = ShardOf(HashOf(Piece(to.name)));
+  std::lock_guard lock(shard.mutex);
+  const auto found = shard.slots.find(Piece(to.name));
+  return found != shard.slots.end() && std::ranges::any_of(found->second, [&](const Slot& slot) {
+           return slot.first_epoch <= to.epoch && to.epoch < slot.epoch;
+         });
+}
+
 void Residents::RefuseMissing(const LocalDelivery& to, Letter& letter) {
   missing_.fetch_add(1, std::memory_order_relaxed);
   // After a restart or a lost lease, the directory lists our former names until we are back. The
   // caller should then wait for the next holder, rather than ask the directory again.
   const bool released = has_session_ == nullptr || has_session_();
-  const absl::Status why =
-      released ? NoSuchTargetError(to.name, to.epoch, view()) : ClosedError(to.name);
+  const TargetFate fate =
+      HasRegisteredAgain(to) ? TargetFate::kRegisteredAgain : TargetFate::kEnded;
+  const absl::Status why = released ? WithFate(NoSuchTargetError(to.name, to.epoch, view()), fate)
+                                    : ClosedError(to.name);
   const bool vanished = !released || stopping_ || to.epoch < least_epoch_;
   letter.reply.Answer(vanished && letter.sender->publication.has_value() ? AsVanished(why) : why);
 }

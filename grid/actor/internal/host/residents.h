@@ -118,8 +118,9 @@ class Residents final : public std::enable_shared_from_this<Residents> {
     std::shared_ptr<LetterBox> box = {};
     TrustedCallers trusted = {};
     Order order = {};
-    uint64_t refused_early = 0;  // the last such LocalDelivery::local_order
-    bool checking = false;       // an alarm will call RefuseOverdue
+    uint64_t refused_early = 0;    // the last such LocalDelivery::local_order
+    bool checking = false;         // an alarm will call RefuseOverdue
+    uint64_t first_epoch = epoch;  // of this box, which registers again after a lost lease
   };
   using Slots = absl::InlinedVector<Slot, 1>;
   // What has become of a letter that others may be waiting for.
@@ -159,6 +160,7 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   // letters that have waited for that. `registered`: the target is here.
   [[gnu::cold]] static bool KeepEarly(Shard& shard, const LocalDelivery& to, Letter& letter,
                                       bool registered) ABSL_EXCLUSIVE_LOCKS_REQUIRED(shard.mutex);
+  bool HasRegisteredAgain(const LocalDelivery& to);
   [[gnu::cold]] void RefuseMissing(const LocalDelivery& to, Letter& letter);
   [[gnu::cold]] void RefuseUntrusted(const LocalDelivery& to, Letter& letter);
   // False: the call was here before, and RememberedCalls answers it.

@@ -141,7 +141,7 @@ void ChangeFeeds::LookUp(const std::shared_ptr<Location>& location, const Select
   if (lookups_ == 0) silent_since_ = table_.clock().Now();
   CheckLater();
   // Let a known selector pass the new ones, which hold their places throughout a failover.
-  if (lookups_ < kMaxLookupsOfSelectors * (location->IsCurrent() ? 2 : 1))
+  if (lookups_ < kMaxLookupsOfSelectors * (location->current_ || location->outdated_ ? 2 : 1))
     return Ask(location, selector);
   unasked_.emplace_back(location, selector);
 }

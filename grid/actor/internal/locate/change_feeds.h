@@ -5,7 +5,8 @@
 // complete answer to a lookup that began after its feed. Whenever a feed begins again, as after a
 // failover, an overflow or a widening of its path, it may have missed changes. After such a gap
 // ActorLimits::max_handles Locations refresh in the background, and as many more at each Sweep. The others
-// refresh at their next use. While the directory is unavailable, all continue with their known targets.
+// refresh at their next use. Messages wait for the refresh. While the directory is unavailable, they
+// continue with the known targets.
 //
 // A member of its LocationTable. Any thread.
 #ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_CHANGE_FEEDS_H_

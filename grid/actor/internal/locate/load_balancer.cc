@@ -1,6 +1,7 @@
 #include "grid/actor/internal/locate/load_balancer.h"
 
 #include <algorithm>
+#include <charconv>
 #include <iterator>
 
 #include "grid/actor/actor_options.h"
@@ -13,6 +14,14 @@ bool Drains(const Entry& entry, std::string_view self) {
   if (entry.member == self && entry.attributes.contains(kMemberStops)) return false;
   const auto found = entry.attributes.find(kDraining);
   return found != entry.attributes.end() && found->second == "true";
+}
+
+uint64_t MailboxOf(const Entry& entry) {
+  // An actor of Kind::subscriptions has no epoch.
+  uint64_t mailbox = entry.epoch != 0 ? entry.epoch : RendezvousScore(entry.name.text(), "");
+  if (const auto actor = entry.attributes.find(kFollowsActor); actor != entry.attributes.end())
+    std::from_chars(actor->second.data(), actor->second.data() + actor->second.size(), mailbox, 16);
+  return mailbox;
 }
 
 // The first target from `turn` on that has not left and was not tried, if possible on a healthy
@@ -48,6 +57,7 @@ Candidate::Candidate(const Entry& entry, std::string_view self)
       exclusive(entry.holding == Holding::kExclusive),
       single_use(entry.attributes.contains(kSingleUseName)),
       follows_actor(entry.attributes.contains(kFollowsActor)),
+      mailbox(MailboxOf(entry)),
       draining(Drains(entry, self)) {
   if (exclusive) return;
   const auto marker = entry.attributes.find(kSubscribedActor);

@@ -40,7 +40,7 @@ namespace grid::internal {
 class LetterBox;
 
 // An attribute: the entry is a subscription of ActorContext::Subscribe. A later registration of its
-// name replaces it.
+// name replaces it. The value is the actor's first epoch in hex, or "true" up to release 0.8.
 inline constexpr char kFollowsActor[] = "grid-follows-actor";
 
 // What the membership says about the member of a target. kLeft: down after an orderly stop.
@@ -63,6 +63,7 @@ struct Candidate : Destination {
   const bool exclusive;
   const bool single_use;     // see kSingleUseName
   const bool follows_actor;  // see kFollowsActor
+  const uint64_t mailbox;    // identifies it within its member; an actor's subscriptions share it
   std::atomic<bool> draining{false};
   bool closed = false;
   bool disconnected = false;             // see LoadBalancer::Lost

@@ -1,6 +1,8 @@
 #include "grid/actor/internal/locate/location.h"
 
+#include <algorithm>
 #include <chrono>
+#include <map>
 #include <mutex>
 #include <set>
 #include <utility>
@@ -8,12 +10,22 @@
 #include "grid/actor/internal/locate/location_table.h"
 #include "grid/actor/letter.h"
 #include "grid/base/if_alive.h"
+#include "grid/base/invariant.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
 namespace {
 
 using TargetKey = std::pair<Name, uint64_t>;
+
+// How a Location learns of changes.
+enum class Source : uint8_t {
+  kLookups,   // each use asks the directory
+  kNewWatch,  // its watch has not reported a list yet
+  kWatch,
+  kFeedAfterGap,  // it needs a lookup that begins after the feed
+  kFeed,
+};
 
 std::set<TargetKey> KeysOf(const std::vector<Entry>& entries) {
   std::set<TargetKey> keys;
@@ -43,20 +55,28 @@ struct Location::Details {
   // Since the last Update: whether the list was complete, and whether a target was added.
   bool had_all = false, added = false;
 
+  Source source = Source::kLookups;
+  bool followed() const { return source == Source::kWatch || source == Source::kFeed; }
+  bool fed() const { return source == Source::kFeedAfterGap || source == Source::kFeed; }
+
   // The watch.
   uint64_t uses = 0;
   uint64_t watch_number = 0;
   std::optional<Watcher> watcher;
-  bool watched = false;         // it has reported all targets
   bool refused = false;         // the last one, by the directory
   std::set<TargetKey> learned;  // given to Learn, and not yet reported by it
   // Removals that wait for the event with the replacement. A message to all targets that came
   // between the two events would miss that name.
   std::vector<Entry> replaced;
 
-  // In place of the watch. It then is `watched` from a covered lookup on, and through one refresh.
-  enum class Feed : uint8_t { kNone, kAfterGap, kCovers } feed = Feed::kNone;
-  bool fed() const { return feed != Feed::kNone; }
+  // See TrackMissing.
+  struct Missing {
+    CandidatePtr listed;  // null: the directory had reported its removal before
+    uint64_t newest =
+        0;  // the last epoch of its name that is known; a lookup must not restore older ones
+  };
+  bool tracks_missing = false;
+  std::map<TargetKey, Missing> missing;
 
   // The lookup in flight.
   bool asking = false, ask_again = false;
@@ -91,6 +111,10 @@ Location::Details& Location::details() {
 
 bool Location::Update() {
   Details& d = *details_;
+  GRID_INVARIANT(d.watcher.has_value() ==
+                 (d.source == Source::kNewWatch || d.source == Source::kWatch));
+  GRID_INVARIANT(d.watchable || d.source == Source::kLookups);
+  GRID_INVARIANT(d.asking || d.asked.empty());
   const bool present = d.targets.any_usable() || d.targets.any_closed();
   const bool gone = std::exchange(d.present, present) && !present;
   if (present) d.gone_since.reset();
@@ -98,14 +122,15 @@ bool Location::Update() {
   const bool was_reachable = std::exchange(d.reachable, d.targets.any_reachable());
   const bool had_all = std::exchange(d.had_all, d.has_all);
   const bool changed = std::exchange(d.added, false) || gone || (d.reachable && !was_reachable) ||
-                       (d.has_all && !had_all);
+                       (d.has_all && !had_all) || (d.followed() && !current_);
 
   holder_ = nullptr;
   if (!d.watchable && d.reachable) holder_ = d.targets.Holders(*name_).back();
   holder_address_.store(holder_.get(), std::memory_order_relaxed);
-  current_.store(!closed_ && (d.watched || holder_ != nullptr), std::memory_order_release);
-  outdated_ = d.fed() && d.has_all && !d.watched;
+  // Store the version first, so that a reader that finds the list current also sees its changes.
   version_.store(d.targets.version(), std::memory_order_release);
+  current_.store(!closed_ && (d.followed() || holder_ != nullptr), std::memory_order_release);
+  outdated_ = d.source == Source::kFeedAfterGap && d.has_all;
   if (holder_ != nullptr && !d.asking) details_ = nullptr;
   return changed;
 }
@@ -121,10 +146,11 @@ TargetFacts Location::facts() {
           .has_all = d.has_all,
           .reachable = d.reachable,
           .known = d.present,
-          .followed = d.watched && d.has_all && !d.incomplete,
+          .followed = d.followed() && d.has_all && !d.incomplete,
           .expected = d.incomplete || d.present,
           .gone_since = d.gone_since,
-          .unconfirmed = d.feed == Details::Feed::kAfterGap && d.incomplete};
+          .unconfirmed = d.source == Source::kFeedAfterGap && d.incomplete,
+          .notifies = d.source != Source::kLookups};
 }
 
 void Location::Put(const Entry& entry, bool news) {
@@ -135,7 +161,7 @@ void Location::Put(const Entry& entry, bool news) {
     d.targets.RemoveIf([&](const Candidate& other) { return exclusive || other.exclusive; });
     d.watchable |= !exclusive;
   }
-  if (!known && d.fed() && (d.feed == Details::Feed::kAfterGap ? d.had_all : !CanRefresh()))
+  if (!known && d.fed() && (d.source == Source::kFeedAfterGap ? d.had_all : !CanRefresh()))
     RemoveReplaced(entry);
   d.added |= !known;
   Candidate& candidate = d.targets.Put(entry, news);
@@ -179,10 +205,7 @@ void Location::OnResolved(const absl::StatusOr<Resolution>& resolution, bool cov
     Details& d = *details_;
     asked.swap(d.asked);
     if (resolution.ok()) Take(*resolution);
-    if (d.feed == Details::Feed::kAfterGap) {
-      d.watched = covered && !d.changed_before_gap;
-      if (d.watched) d.feed = Details::Feed::kCovers;
-    }
+    if (d.fed() && covered && !d.changed_before_gap) d.source = Source::kFeed;
     d.asking = false;
     if (d.ask_again) Ask();
     changed = Update();
@@ -197,7 +220,7 @@ void Location::Take(const Resolution& resolution) {
   const bool had_all = d.has_all;
   d.incomplete = !complete;
   // A watch keeps a complete list complete, even while it is interrupted.
-  d.has_all = complete || ((d.watched || d.fed()) && had_all);
+  d.has_all = complete || ((d.followed() || d.fed()) && had_all);
   // The directory's cache is no newer than this one.
   if (resolution.stale && (d.filled || name_.has_value())) return;
   d.filled = true;
@@ -228,8 +251,10 @@ void Location::StartWatch(bool again) {
   if (!JoinFeed(/*denied=*/d.refused)) {
     if (d.refused && !again) return;
     d.watcher = table_->Watch(*this, d.selector);
-    if (d.watcher.has_value())
+    if (d.watcher.has_value()) {
+      d.source = Source::kNewWatch;
       return d.watcher->Next(IfAlive(this, &Location::OnEvent, ++d.watch_number));
+    }
     if (!JoinFeed(/*denied=*/true)) return;
   }
   // Ask again, because no earlier lookup has had the feed's events.
@@ -241,6 +266,7 @@ void Location::DropWatcher() {
   Details& d = *details_;
   if (d.watcher.has_value()) --table_->counters()[&ActorStats::watches];
   d.watcher.reset();
+  d.source = Source::kLookups;
 }
 
 void Location::FollowIfKept() {
@@ -271,10 +297,9 @@ void Location::OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event) 
       d.watcher->Next(IfAlive(this, &Location::OnEvent, watch));
     } else {
       DropWatcher();
-      d.watched = false;
       StartWatch(/*again=*/false);  // a feed may take its place
     }
-    changed = Update();
+    changed = Update() || !event.ok();
   }
   if (changed) OnChanged();
 }
@@ -290,9 +315,10 @@ void Location::Take(const WatchEvent& event) {
   }
   if (event.whole()) {
     // What was looked up before the watch began may be too old to complete its first list.
-    d.has_all = event.complete || (d.watched && d.has_all);
+    d.has_all = event.complete || (d.followed() && d.has_all);
     d.incomplete = !event.complete;
-    d.watched = d.filled = d.all_changed = true;
+    d.source = Source::kWatch;
+    d.filled = d.all_changed = true;
     const std::set<TargetKey> listed = KeysOf(event.entries);
     d.targets.RemoveIf([&](const Candidate& candidate) {
       const TargetKey key(candidate.target.name, candidate.target.epoch);
@@ -302,6 +328,9 @@ void Location::Take(const WatchEvent& event) {
   for (const Entry& entry : event.entries) {
     const TargetKey key(entry.name, entry.epoch);
     d.learned.erase(key);
+    for (auto at = d.missing.lower_bound({entry.name, 0}); at != d.missing.end() && at->first < key;
+         ++at)
+      at->second.newest = std::max(at->second.newest, entry.epoch);
     if (d.asking && !event.whole()) d.changed.insert(key);
     if (event.kind == WatchEvent::Kind::kRemoved) {
       d.targets.Remove(entry.name, entry.epoch);
@@ -320,8 +349,6 @@ void Location::StopWatch(bool close) {
   if (details_ == nullptr) return;
   Details& d = *details_;
   DropWatcher();
-  d.feed = Details::Feed::kNone;
-  d.watched = false;
   d.uses = 0;
   d.learned.clear();
   d.replaced.clear();
@@ -357,7 +384,7 @@ void Location::Forget(const Entry& entry) {
 
 bool Location::JoinFeed(bool denied) {
   Details& d = *details_;
-  if (!d.fed() && table_->feeds().Serve(d.selector, denied)) d.feed = Details::Feed::kAfterGap;
+  if (!d.fed() && table_->feeds().Serve(d.selector, denied)) d.source = Source::kFeedAfterGap;
   return d.fed();
 }
 
@@ -374,34 +401,36 @@ void Location::OnFeedEvent(const WatchEvent& event) {
 }
 
 void Location::OnFeedGap(size_t& refreshes) {
-  std::lock_guard lock(mutex_);
-  Details& d = *details_;
-  if (closed_ || !ChangeFeeds::IsPlain(d.selector)) return;
-  // One that joins the feed now is always refreshed. There are only as many as could have watches.
-  const bool joins = !d.fed();
-  DropWatcher();
-  d.learned.clear();
-  d.replaced.clear();
-  d.feed = Details::Feed::kAfterGap;
-  d.changed_before_gap = joins || !d.changed.empty();
-  if ((d.filled || d.asking) && (joins || refreshes > 0)) {
-    refreshes -= !joins;
-    d.ask_again = true;
-    if (!d.asking) Ask();
-  } else {
-    d.watched = false;
+  {
+    std::lock_guard lock(mutex_);
+    Details& d = *details_;
+    if (closed_ || !ChangeFeeds::IsPlain(d.selector)) return;
+    // One that joins the feed now is always refreshed. There are only as many as could have watches.
+    const bool joins = !d.fed();
+    DropWatcher();
+    d.learned.clear();
+    d.replaced.clear();
+    d.source = Source::kFeedAfterGap;
+    d.changed_before_gap = joins || !d.changed.empty();
+    if ((d.filled || d.asking) && (joins || refreshes > 0)) {
+      refreshes -= !joins;
+      d.ask_again = true;
+      if (!d.asking) Ask();
+    }
+    Update();
   }
-  Update();
+  OnMayHaveChanged();
 }
 
 void Location::OnFeedEnd() {
-  std::lock_guard lock(mutex_);
-  Details& d = *details_;
-  if (!d.fed()) return;
-  d.feed = Details::Feed::kNone;
-  d.watched = false;
-  StartWatch(/*again=*/false);
-  Update();
+  {
+    std::lock_guard lock(mutex_);
+    if (!details_->fed()) return;
+    details_->source = Source::kLookups;
+    StartWatch(/*again=*/false);
+    Update();
+  }
+  OnMayHaveChanged();
 }
 
 void Location::RemoveReplaced(const Entry& entry) {
@@ -427,7 +456,12 @@ std::optional<std::vector<CandidatePtr>> Location::Select(const Routing& routing
                                                           std::vector<CandidatePtr>* moving) {
   std::lock_guard lock(mutex_);
   if (holder_ == nullptr && !details().has_all) return std::nullopt;
-  if (moving != nullptr) *moving = details().targets.Moving();
+  if (moving != nullptr) {
+    *moving = details().targets.Moving();
+    for (const auto& [key, missing] : details_->missing) {
+      if (missing.listed != nullptr) moving->push_back(missing.listed);
+    }
+  }
   return details().targets.Select(routing, cursor);
 }
 
@@ -480,11 +514,7 @@ void Location::Failed(Candidate& candidate, const absl::Status& failure) {
     watchable = d.watchable;
     const bool counted = !missing && (IsClosed(failure) ? candidate.closed : candidate.left.load());
     if (missing) {
-      d.targets.Remove(candidate.target.name, candidate.target.epoch);
-      d.learned.erase({candidate.target.name, candidate.target.epoch});
-      // It may have registered again, under an epoch that the watch has not reported. But don't wait
-      // for an unavailable directory to confirm that a single-use name has ended during a gap.
-      d.has_all &= d.fed() && !CanRefresh() && candidate.single_use;
+      RemoveMissing(candidate, FateOf(failure));
     } else if (!counted) {
       IsClosed(failure) ? d.targets.Shut(candidate) : d.targets.Leave(candidate);
       if (watchable && IsDisconnected(failure) && !candidate.disconnected)
@@ -497,13 +527,64 @@ void Location::Failed(Candidate& candidate, const absl::Status& failure) {
   if (watchable && IsDisconnected(failure)) table_->WhenConnected(candidate.target.member);
 }
 
-void Location::Reached(const std::string& member) {
+void Location::RemoveMissing(const Candidate& candidate, TargetFate fate) {
+  Details& d = *details_;
+  const TargetKey key(candidate.target.name, candidate.target.epoch);
+  const Details::Missing missing{d.targets.Find(key.first, key.second), key.second};
+  d.targets.Remove(key.first, key.second);
+  d.learned.erase(key);
+  if (candidate.single_use && fate == TargetFate::kEnded) return;
+  // Its name may have a later registration that the watch has not reported. But don't wait for an
+  // unavailable directory to confirm that a single-use name has ended during a gap.
+  if (!d.tracks_missing) {
+    d.has_all &= d.fed() && !CanRefresh() && candidate.single_use;
+    return;
+  }
+  if (fate == TargetFate::kRegisteredAgain && d.targets.Holders(key.first).empty())
+    d.has_all = false;
+  if (d.missing.emplace(key, missing).second)
+    table_->missing().LookUp(weak_from_this(), candidate.target);
+}
+
+void Location::TrackMissing() {
   std::lock_guard lock(mutex_);
-  if (details_ == nullptr) return;
-  details_->targets.Reached(member);
-  // Waiting messages go on with the next poll. A connection that refuses them all would otherwise
-  // make them go round without a pause.
-  Update();
+  details().tracks_missing = true;
+}
+
+bool Location::IsMissing(const Target& target) {
+  std::lock_guard lock(mutex_);
+  return details().missing.contains({target.name, target.epoch});
+}
+
+void Location::OnMissingResolved(const Target& target, const Resolution& resolution) {
+  {
+    std::lock_guard lock(mutex_);
+    if (closed_) return;
+    Details& d = *details_;
+    const auto missing = d.missing.find({target.name, target.epoch});
+    for (const Entry& entry : resolution.entries) {
+      if (entry.name != target.name || entry.epoch <= missing->second.newest ||
+          !d.selector.Matches(entry))
+        continue;
+      Put(entry, /*news=*/false);
+      if (d.asking) d.changed.emplace(entry.name, entry.epoch);
+    }
+    if (resolution.complete) d.missing.erase(missing);
+    if (!Update() && !resolution.complete) return;
+  }
+  OnChanged();
+}
+
+void Location::Reached(const std::string& member) {
+  {
+    std::lock_guard lock(mutex_);
+    if (details_ == nullptr) return;
+    details_->targets.Reached(member);
+    // Waiting messages go on with the next poll. A connection that refuses them all would otherwise
+    // make them go round without a pause.
+    Update();
+  }
+  OnMayHaveChanged();
 }
 
 void Location::Rejoin(Candidate& candidate) {

@@ -29,6 +29,7 @@
 #include "absl/status/statusor.h"
 #include "grid/actor/internal/locate/load_balancer.h"
 #include "grid/actor/internal/locate/target_facts.h"
+#include "grid/actor/internal/rejections.h"
 #include "grid/base/light_mutex.h"
 #include "grid/directory/directory.h"
 
@@ -78,7 +79,7 @@ class Location : public std::enable_shared_from_this<Location> {
   CandidatePtr Pick(const Routing& routing, LoadBalancer::Cursor& cursor,
                     std::span<const CandidatePtr> tried);
   // Nothing unless all targets are known. That can change at any time after HasAll. Unless null,
-  // `moving` gets LoadBalancer::Moving of the same moment.
+  // `moving` gets LoadBalancer::Moving of the same moment, and the missing targets.
   std::optional<std::vector<CandidatePtr>> Select(const Routing& routing,
                                                   LoadBalancer::Cursor& cursor,
                                                   std::vector<CandidatePtr>* moving = nullptr);
@@ -100,9 +101,18 @@ class Location : public std::enable_shared_from_this<Location> {
     if (candidate.left.load(std::memory_order_relaxed)) Rejoin(candidate);
   }
 
+  // For publishers. From now on, a target that its member no longer has leaves the list complete. It is
+  // missing until the directory has said whether its name has a later holder.
+  void TrackMissing();
+  bool IsMissing(const Target& target);
+
  protected:
-  // There is a new target or a reachable one, the last one has gone, or the list has become complete.
+  // There is a new target or a reachable one, the last one has gone, the list has become complete or
+  // current, or a target is no longer missing.
   virtual void OnChanged() = 0;
+  // A member has connected, or a feed or watch may have lost changes. The caller may hold any lock
+  // but that of this object.
+  virtual void OnMayHaveChanged() {}
   LocationTable& table() const { return *table_; }
   // `entry` exists, although the directory has not reported it yet.
   void Learn(const Entry& entry);
@@ -110,10 +120,12 @@ class Location : public std::enable_shared_from_this<Location> {
  private:
   friend class ChangeFeeds;
   friend class LocationTable;
+  friend class MissingTargets;
   struct Details;
 
   // For the table. `covered`: the answer is complete, and a feed reports all later changes.
   void OnResolved(const absl::StatusOr<Resolution>& resolution, bool covered = false);
+  void OnMissingResolved(const Target& target, const Resolution& resolution);
   // An entry of Learn has ended.
   void Forget(const Entry& entry);
   // There is a connection to `member`.
@@ -132,6 +144,8 @@ class Location : public std::enable_shared_from_this<Location> {
 
   bool CountUse();
   void DropWatcher() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void RemoveMissing(const Candidate& candidate, TargetFate fate)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Rejoin(Candidate& candidate);
   void StartWatch(bool again) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event);

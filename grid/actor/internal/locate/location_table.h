@@ -10,6 +10,7 @@
 
 #include <array>
 #include <atomic>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -31,6 +32,7 @@
 #include "grid/actor/actor_stats.h"
 #include "grid/actor/internal/locate/change_feeds.h"
 #include "grid/actor/internal/locate/location.h"
+#include "grid/actor/internal/locate/missing_targets.h"
 #include "grid/base/light_mutex.h"
 #include "grid/base/totals.h"
 #include "grid/loop/alarms.h"
@@ -57,6 +59,10 @@ struct LocationTableOptions {
 class LocationTable final : public std::enable_shared_from_this<LocationTable> {
  public:
   static constexpr size_t kMaxIdleSelectors = 100;
+  // One transaction of etcd takes as many names.
+  static constexpr size_t kNamesPerLookup = 100;
+  // A lookup is shared by calls with different deadlines, and each asks again while it has time.
+  static constexpr std::chrono::seconds kNameLookupTimeout{3};
 
   explicit LocationTable(LocationTableOptions options);
 
@@ -87,6 +93,7 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   // Asks the directory, and passes the answer to Location::OnResolved.
   void LookUp(std::shared_ptr<Location> location, const Selector& selector);
   ChangeFeeds& feeds() { return feeds_; }
+  MissingTargets& missing() { return *missing_; }
   // Nothing: there are too many watches. A watch counts in ActorStats::watches.
   std::optional<Watcher> Watch(Location& location, const Selector& selector);
   std::shared_ptr<const std::atomic<MemberHealth>> HealthOf(const std::string& member);
@@ -145,6 +152,8 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   Totals<ActorStats> counters_;
   std::array<Shard, kShards> shards_;
   ChangeFeeds feeds_{*this, options_.directory};
+  const std::shared_ptr<MissingTargets> missing_ =
+      std::make_shared<MissingTargets>(options_.directory, options_.alarms);
 
   // Taken after the lock of a Location.
   std::mutex mutex_;

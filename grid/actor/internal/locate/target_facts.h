@@ -20,6 +20,7 @@ struct TargetFacts {
   std::optional<TimePoint> gone_since = {};  // when the last target disappeared
   // `has_all` dates from before a gap of the feed, and the directory can't confirm it at the moment.
   bool unconfirmed = false;
+  bool notifies = false;  // it has a watch or a feed, which reports each change or a gap
 };
 
 }  // namespace grid::internal

@@ -144,10 +144,12 @@ NextStep Outbox::Decide(const FailedAttempt& failed, Attempts& attempts) {
   return TargetQueue::Decide(failed, attempts, *context_, table().clock().Now());
 }
 
-Outbox::Ticket Outbox::WhenDue(NextStep step, Resume resume) {
+Outbox::Ticket Outbox::WhenDue(NextStep step, Resume resume, uint32_t seen) {
   Ticket waiter =
       std::make_shared<Waiter>(QueuedMessage::Need::kTurn, CallPolicy(), "", std::move(resume));
   std::lock_guard lock(mutex_);
+  // Poll once instead of sleeping, because the awaited change may have happened meanwhile.
+  if (step.kind == NextStep::kSleep && seen != changes_) step.kind = NextStep::kWait;
   queue_.Add(*waiter, step, facts(), table().clock().Now());
   Wake();
   return waiter;
@@ -157,8 +159,14 @@ Outbox::Ticket Outbox::WhenDue(NextStep step, Resume resume) {
 
 void Outbox::OnChanged() {
   std::unique_lock lock(mutex_);
+  ++changes_;
   queue_.OnChanged();
   Drain(lock);
+}
+
+void Outbox::OnMayHaveChanged() {
+  std::lock_guard lock(mutex_);
+  if (queue_.OnMayHaveChanged(table().clock().Now())) Wake();
 }
 
 void Outbox::OnLookedUp(const absl::Status& status) {

@@ -87,12 +87,15 @@ class Outbox final : public Location {
   // The rule for a failed attempt at one of the targets.
   NextStep Decide(const FailedAttempt& failed, Attempts& attempts);
   // Calls `resume` with OK when it is time for the next attempt. `step` must not be kFail.
-  Ticket WhenDue(NextStep step, Resume resume);
+  // kSleep needs `seen`, the value of changes() before the caller looked at the targets.
+  Ticket WhenDue(NextStep step, Resume resume, uint32_t seen = 0);
+  uint32_t changes() const { return changes_; }
 
  private:
   class Waiter;
 
   void OnChanged() override;
+  void OnMayHaveChanged() override;
   void OnLookedUp(const absl::Status& status);
   void OnStarted(const CalleeStart& start);
   void OnAlarm();
@@ -110,6 +113,7 @@ class Outbox final : public Location {
   const std::shared_ptr<OutboxContext> context_;
   // Taken before that of the Location. It also guards the messages.
   LightMutex mutex_;
+  std::atomic<uint32_t> changes_{0};
   std::atomic<bool> empty_{true};
   bool draining_ ABSL_GUARDED_BY(mutex_) = false;
   TargetQueue queue_ ABSL_GUARDED_BY(mutex_);

@@ -84,7 +84,7 @@ class QueuedMessage {
   const absl::Status& WhyLate() const { return actor_error_.ok() ? obstacle_ : actor_error_; }
 
   // The first ones are the lines in which it waits.
-  enum Stage : uint8_t { kReady, kLookingUp, kStarting, kParked, kPaused, kOutside };
+  enum Stage : uint8_t { kReady, kLookingUp, kStarting, kParked, kPaused, kAsleep, kOutside };
   enum class StartState : uint8_t {
     kNeeded,
     kTried,       // since its last wait

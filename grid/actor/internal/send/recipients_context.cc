@@ -72,19 +72,27 @@ std::shared_ptr<MessageCarrier> RecipientsContext::carrier() {
 
 void RecipientsContext::AddUnfinished(SentBy senders, UnfinishedWork& work) {
   in_flight_->AddUnfinished(senders, work);
-  decltype(publishers_) publishers;
-  {
-    std::lock_guard lock(mutex_);
-    publishers = publishers_;
-  }
-  for (const auto& [publisher, add] : publishers) add(senders, work);
+  for (const auto& publisher : Publishers()) publisher->AddUnfinished(senders, work);
 }
 
-void RecipientsContext::SetPublisher(const void* publisher,
-                                     std::function<void(SentBy, UnfinishedWork&)> add) {
+void RecipientsContext::AddPublisher(uint64_t incarnation,
+                                     std::weak_ptr<StoppingPublisher> publisher) {
   std::lock_guard lock(mutex_);
-  publishers_.erase(publisher);
-  if (add != nullptr) publishers_.emplace(publisher, std::move(add));
+  publishers_.emplace(incarnation, std::move(publisher));
+}
+
+void RecipientsContext::RemovePublisher(uint64_t incarnation) {
+  std::lock_guard lock(mutex_);
+  publishers_.erase(incarnation);
+}
+
+std::vector<std::shared_ptr<StoppingPublisher>> RecipientsContext::Publishers() {
+  std::vector<std::shared_ptr<StoppingPublisher>> all;
+  std::lock_guard lock(mutex_);
+  for (const auto& [incarnation, weak] : publishers_) {
+    if (auto publisher = weak.lock()) all.push_back(std::move(publisher));
+  }
+  return all;
 }
 
 uint64_t RecipientsContext::NextNumber() {

@@ -18,9 +18,11 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/cleanup/cleanup.h"
@@ -32,6 +34,7 @@
 #include "grid/actor/internal/send/message_carrier.h"
 #include "grid/actor/internal/send/operations_in_flight.h"
 #include "grid/actor/internal/send/outbox.h"
+#include "grid/actor/internal/send/room_queues.h"
 #include "grid/base/clock.h"
 #include "grid/base/totals.h"
 #include "grid/directory/directory.h"
@@ -49,6 +52,27 @@ struct RecipientsContextOptions {
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
   ActorLimits limits = {};
   uint64_t seed = 0;  // of routing, pauses and call ids; 0: from the system
+};
+
+// The unfinished publications of one publisher, for the subscribers on its own node.
+struct LocalBacklog {
+  struct Left {
+    size_t undelivered = 0;  // without the messages that a subscriber already has
+    bool awaited = false;
+  };
+  Selector selector;
+  std::function<Left()> left;
+};
+
+// A publisher, as the stop of its node sees it.
+class StoppingPublisher {
+ public:
+  virtual void AddUnfinished(SentBy senders, UnfinishedWork& work) = 0;
+  // The publications so far; nothing if all are finished.
+  virtual std::optional<LocalBacklog> Backlog() = 0;
+
+ protected:
+  ~StoppingPublisher() = default;
 };
 
 class RecipientsContext final : public std::enable_shared_from_this<RecipientsContext> {
@@ -80,8 +104,12 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
 
   // Adds the messages and publications in flight, and the queued publications that have completed.
   void AddUnfinished(SentBy senders, UnfinishedWork& work);
-  // `add` does that for one publisher; null removes the publisher.
-  void SetPublisher(const void* publisher, std::function<void(SentBy, UnfinishedWork&)> add);
+  void AddPublisher(uint64_t incarnation, std::weak_ptr<StoppingPublisher> publisher);
+  void RemovePublisher(uint64_t incarnation);
+  std::vector<std::shared_ptr<StoppingPublisher>> Publishers();
+  RoomQueues& room_queues() { return *room_queues_; }
+  // Counts the open topic streams of all publishers.
+  std::atomic<size_t>& topic_streams() { return topic_streams_; }
   // Counts the queued messages that were reported as OK and then failed, once for each subscriber.
   std::atomic<uint64_t>& lost_publications() { return lost_publications_; }
 
@@ -142,11 +170,12 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   const std::shared_ptr<OperationsInFlight> in_flight_;
   Cancellation closing_;
   std::atomic<uint64_t> lost_publications_{0};
+  std::atomic<size_t> topic_streams_{0};
+  const std::shared_ptr<RoomQueues> room_queues_ = std::make_shared<RoomQueues>(alarms_);
 
   std::mutex mutex_;
   std::shared_ptr<MessageCarrier> carrier_ ABSL_GUARDED_BY(mutex_);  // null: closed
-  std::map<const void*, std::function<void(SentBy, UnfinishedWork&)>> publishers_
-      ABSL_GUARDED_BY(mutex_);
+  std::map<uint64_t, std::weak_ptr<StoppingPublisher>> publishers_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid::internal

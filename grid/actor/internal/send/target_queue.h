@@ -61,6 +61,7 @@ struct NextStep {
     kLookUp,  // ask the directory, and then try again
     kWait,    // try again when the target, or its successor, can be reached
     kPause,   // try again after `pause`
+    kSleep,   // as kWait, but without polling while the Location reports its changes
   };
   Kind kind = kFail;
   std::chrono::milliseconds pause{0};
@@ -119,6 +120,8 @@ class TargetQueue {
   void OnStarted(const CalleeStart& start, TimePoint now);
   // See Location::OnChanged.
   void OnChanged();
+  // Sleeping messages go on with the next poll. False: there are none.
+  bool OnMayHaveChanged(TimePoint now);
 
   Action Next(const TargetFacts& facts, TimePoint now);
 

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
+#include "grid/base/invariant.h"
 #include "handlers/delivery.h"
 #include "handlers/recycling_allocator.h"
 
@@ -89,7 +90,8 @@ std::shared_ptr<PublisherCore> PublisherCore::Make(std::shared_ptr<RecipientsCor
   if (core->to_ == nullptr) return core;
   core->carrier_ = core->env().carrier();
   core->env().closing().OnCancel(IfAlive(core.get(), &PublisherCore::Close), core.get());
-  core->env().SetPublisher(core.get(), IfAlive(core.get(), &PublisherCore::AddUnfinished));
+  core->env().AddPublisher(core->incarnation_, core);
+  if (core->check_.ok() && core->to_->check().ok()) core->to_->outbox().TrackMissing();
   return core;
 }
 
@@ -104,7 +106,7 @@ PublisherCore::PublisherCore(std::shared_ptr<RecipientsCore> to, const Publisher
 PublisherCore::~PublisherCore() {
   if (to_ == nullptr) return;
   env().closing().Forget(this);
-  env().SetPublisher(this, nullptr);
+  env().RemovePublisher(incarnation_);
   if (alarm_.has_value()) env().alarms().Cancel(*alarm_);
   if (listing_ != nullptr) to_->outbox().Withdraw(*listing_);
   for (const auto& [key, subscriber] : subscribers_) StopWaiting(*subscriber);
@@ -123,6 +125,33 @@ void PublisherCore::AddUnfinished(SentBy senders, UnfinishedWork& work) {
         return std::none_of(subscribers_.begin(), subscribers_.end(),
                             [&](const auto& entry) { return DelaysStop(*entry.second, through); });
       });
+}
+
+std::optional<LocalBacklog> PublisherCore::Backlog() {
+  const Lock lock(mutex_);
+  if (waiting_.size() + under_way_ + queued_ == 0) return std::nullopt;
+  return LocalBacklog{to_->selector(),
+                      std::bind_front(&PublisherCore::LeftForOwnNode, shared_from_this(),
+                                      sequence_ + waiting_.size())};
+}
+
+LocalBacklog::Left PublisherCore::LeftForOwnNode(uint64_t through) {
+  const Lock lock(mutex_);
+  abandon_at_ = std::min<TimePoint>(abandon_at_, env().clock().Now() + kOverflowTimeoutInStop);
+  const uint64_t last = std::min<uint64_t>(through, sequence_ + waiting_.size());
+  const size_t unaddressed = last - std::min<uint64_t>(last, sequence_ - unaddressed_.size());
+  LocalBacklog::Left left{.undelivered = unaddressed, .awaited = unaddressed > 0};
+  for (const auto& [key, subscriber] : subscribers_) {
+    if (!subscriber->target->here || subscriber->ended || IsAbandonedByStop(*subscriber)) continue;
+    size_t earlier = 0;
+    subscriber->queue.ForEach([&](const Pending& pending) {
+      earlier += pending.item != nullptr && pending.item->message.publication->sequence <= through;
+    });
+    if (earlier == 0) continue;
+    left.undelivered += earlier - (subscriber->sent > 0);
+    left.awaited |= waits_for_slow() || DelaysStop(*subscriber, through);
+  }
+  return left;
 }
 
 bool PublisherCore::IsAbandonedByStop(const Subscriber& subscriber) const {
@@ -239,10 +268,28 @@ void PublisherCore::Pump(Lock& lock) {
       if (small && retired_.size() < options_.max_under_way) retired_.push_back(std::move(item));
     }
   }
+  GRID_INVARIANT(IsConsistent());
   pumping_ = false;
   now_.reset();
   self_ = under_way_ + queued_ + finished_.size() + unlocked_.size() > 0 ? self : nullptr;
   lock.unlock();
+}
+
+bool PublisherCore::IsConsistent() const {
+  size_t queued = 0;
+  for (const auto& [key, subscriber] : subscribers_) {
+    size_t awaited = 0, bytes = 0;
+    subscriber->queue.ForEach([&](const Pending& pending) {
+      awaited += pending.item != nullptr;
+      bytes += pending.item != nullptr ? pending.item->bytes : 0;
+    });
+    const bool waits = subscriber->ticket != nullptr || subscriber->awaits_room();
+    if (awaited != subscriber->awaited || bytes != subscriber->bytes ||
+        subscriber->sent > (waits ? 0 : subscriber->queue.size()))
+      return false;
+    queued += awaited;
+  }
+  return queued == queued_ && unaddressed_.size() <= under_way_;
 }
 
 void PublisherCore::Admit() {
@@ -276,6 +323,8 @@ void PublisherCore::Address() {
   }
   if (unaddressed_.empty()) return;
   WakeAt(unaddressed_.front()->message.deadline);
+  // Start the watch beside the lookup, because the rest of a burst would wait for a second lookup.
+  if (unaddressed_.size() > 1) to_->outbox().Follow();
   if (listing_ == nullptr) {
     listing_ = to_->WhenListed(IfAlive(this, &PublisherCore::OnListed, sequence_));
   }

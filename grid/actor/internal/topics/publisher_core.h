@@ -2,7 +2,7 @@
 // each subscriber a queue of those that the subscriber has yet to acknowledge.
 //
 //   Publish --> waiting_ --> numbered: unaddressed_ --> the subscribers' queues --> finished_
-//                                (the Outbox)             (topic_feeds.cc)
+//                                (the Outbox)             (subscriber_queues.cc)
 //
 // A subscriber's queue is sent over the topic stream to its member, with many messages in flight.
 // Where there is no such stream, it is sent one message at a time, as a Gather does: at first, while
@@ -45,7 +45,8 @@
 
 namespace grid::internal {
 
-class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
+class PublisherCore final : public StoppingPublisher,
+                            public std::enable_shared_from_this<PublisherCore> {
  public:
   // `to` may be null.
   static std::shared_ptr<PublisherCore> Make(std::shared_ptr<RecipientsCore> to,
@@ -141,8 +142,9 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
     TimePoint deadline = {};
     // While it has a ticket, nothing is sent to it.
     Outbox::Ticket ticket = {};
-    uint64_t waits = 0;       // the number of the ticket
-    bool looking_up = false;  // the ticket is for all its messages
+    std::unique_ptr<RoomQueues::Place> place = {};  // set once the message has had to wait for room
+    uint64_t waits = 0;                             // the number of the current wait
+    bool awaits_room() const { return place != nullptr && !place->retried.has_value(); }
 
     bool ready = false;    // it is in Member::ready
     bool used = false;     // it has had a message, or was held back for one
@@ -209,6 +211,8 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   absl::Status CheckRoom(size_t bytes);
   bool HasWindow() const;
   void Pump(Lock& lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  // Whether the totals agree with the queues.
+  bool IsConsistent() const;
   void Admit();
   void Address();
   void OnListed(uint64_t through, const absl::Status& listed);
@@ -248,7 +252,9 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   // These take the lock.
   void Cancel(const std::weak_ptr<Item>& which);
   void PassAbsent(const std::weak_ptr<Item>& which);
-  void AddUnfinished(SentBy senders, UnfinishedWork& work);
+  void AddUnfinished(SentBy senders, UnfinishedWork& work) override;
+  std::optional<LocalBacklog> Backlog() override;
+  LocalBacklog::Left LeftForOwnNode(uint64_t through);
   void OnAlarm();
   void Close();
   // Sends `message` again to these actors of Kind::subscriptions, and adds them to `report`.
@@ -257,7 +263,7 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
                        Cancellation& cancellation, PublishCompletion completion);
   void WakeAt(TimePoint at);
 
-  // --- Subscribers and members (topic_feeds.cc) ---
+  // --- The subscribers' queues (subscriber_queues.cc) ---
 
   const SubscriberPtr& SubscriberOf(const CandidatePtr& target);
   // A subscriber that has registered again on its member keeps its queue, and so its order.
@@ -276,7 +282,13 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   void OnFailure(const SubscriberPtr& failed, const absl::Status& failure);
   // Another subscriber of its group; with `present`, one that is not absent. Null: there is none.
   SubscriberPtr StandIn(const Subscriber& subscriber, bool present);
-  void Wait(const SubscriberPtr& subscriber, NextStep step, const absl::Status& why);
+  // `seen`: as for Outbox::WhenDue.
+  void Wait(const SubscriberPtr& subscriber, NextStep step, const absl::Status& why,
+            uint32_t seen = 0);
+  // Waits if `failure` comes from a full mailbox or connection, and the policy allows that.
+  bool AwaitRoom(const SubscriberPtr& subscriber, const absl::Status& failure);
+  // Waits if other publications already wait for the subscriber's mailbox, so that they don't starve.
+  bool QueueBehindOthers(const SubscriberPtr& subscriber);
   void StopWaiting(Subscriber& subscriber);
   // Gives the unsent messages to a new holder of its name, or to its group. False: there is neither.
   bool HandOver(const SubscriberPtr& gone);
@@ -287,21 +299,28 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
   // Whether its next message is a kept one.
   static bool HasKept(Subscriber& subscriber);
   // Publications stop waiting for their kept messages, unless the wait delays no other subscriber.
-  void PassKept(Subscriber& subscriber);
+  // False: they still wait.
+  bool PassKept(Subscriber& subscriber);
   // The position of the first message in the queue that is not abandoned.
   static std::optional<size_t> FirstAwaited(Subscriber& subscriber);
   void CheckTimes(const SubscriberPtr& subscriber);
-  void CheckIdle(Member& member);
+  // These take the lock. `why`: the failure that has caused the wait.
+  void OnWaited(const SubscriberPtr& subscriber, uint64_t number, const absl::Status& why,
+                const absl::Status& waited);
+  void OnRoom(const SubscriberPtr& subscriber, uint64_t number, Duration round_trip);
+
+  // --- Requests and streams to the members (topic_sending.cc) ---
 
   void Send(const MemberPtr& member);
   // Whether the recent and the queued messages to `ready` are enough to pay for a stream.
-  static bool IsBusy(Member& member, const std::vector<SubscriberPtr>& ready);
+  bool IsBusy(Member& member, const std::vector<SubscriberPtr>& ready);
   void SendSingly(Member& member, const std::vector<SubscriberPtr>& ready);
   void SendByName(const SubscriberPtr& subscriber);
   void SendFrames(Member& member, const std::vector<SubscriberPtr>& ready);
   void Open(const MemberPtr& member);
   void Write(const MemberPtr& member);
   absl::Status TakeAck(Member& member, const TopicAck& ack);
+  void CheckIdle(Member& member);
   void CloseStream(Member& member);
   void OnStreamEnd(Member& member, const absl::Status& why);
   // These take the lock. They ignore a `stream` that is no longer the member's.
@@ -312,9 +331,6 @@ class PublisherCore final : public std::enable_shared_from_this<PublisherCore> {
                  const absl::Status& written);
   static void Read(std::weak_ptr<PublisherCore> core, MemberPtr member,
                    std::shared_ptr<Stream> stream, InterceptorPtr interceptor);
-  // `why`: the failure that has caused the wait.
-  void OnWaited(const SubscriberPtr& subscriber, uint64_t number, const absl::Status& why,
-                const absl::Status& waited);
 
   const std::shared_ptr<RecipientsCore> to_;
   const PublisherOptions options_;

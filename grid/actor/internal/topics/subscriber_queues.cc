@@ -1,29 +1,18 @@
-// The queues of a publisher's subscribers, and how they are sent to the subscribers' members.
+// The queues of a publisher's subscribers, and what becomes of them after a failure or a move.
 #include "grid/actor/internal/topics/publisher_core.h"
 
 #include <algorithm>
 #include <chrono>
-#include <tuple>
 
-#include "grid/actor/internal/send/actor_protocol.h"
+#include "absl/strings/match.h"
+#include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/send/delivery_order.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
-#include "handlers/recycling_new.h"
 
 namespace grid::internal {
 namespace {
 
-// What may be in flight to one subscriber, and in one frame. A larger message goes alone.
-constexpr size_t kMaxBytesInFlight = size_t{1} << 20;
-constexpr size_t kMaxTopicFrameBytes = size_t{64} << 10;
-// After a stream has failed, messages go one by one for so long. A member that has refused the
-// stream runs an older release, or has too many.
-constexpr std::chrono::seconds kReopenAfterLoss{1}, kReopenAfterRefusal{60};
-constexpr std::chrono::seconds kIdleStream{60};
-// A topic is busy at a member with so many publications or deliveries within this time.
-constexpr size_t kBusyPublications = 16, kBusyDeliveries = 64;
-constexpr std::chrono::seconds kBusyWithin{1};
 // How often a publisher that waits looks whether a member has become suspect.
 constexpr std::chrono::milliseconds kHealthCheck{250};
 // A subscriber whose next message takes so long is stalled.
@@ -32,42 +21,7 @@ constexpr std::chrono::seconds kStalledAfter{1};
 // second limit applies if the former member has failed.
 constexpr std::chrono::milliseconds kLongestHold{3'000}, kLongestHoldIfAbsent{250};
 
-// Nothing: the stream has ended. `needs_meta`: the member must take the metadata of interceptors.
-absl::StatusOr<std::optional<TopicAck>> AckIn(const ReadResult& read, bool needs_meta) {
-  if (!read.ok()) return read.status();
-  if (!read->has_value()) return std::nullopt;
-  TopicAck ack;
-  if (absl::Status decoded = Decode((*read)->view(), ack); !decoded.ok()) return decoded;
-  if (needs_meta && !ack.takes_meta) {
-    return absl::UnimplementedError("the member's release takes no metadata in a topic stream");
-  }
-  return ack;
-}
-
 }  // namespace
-
-class PublisherCore::SingleSink final : public OutcomeSink, public RecyclingNew<SingleSink> {
- public:
-  SingleSink(std::weak_ptr<PublisherCore> core, SubscriberPtr subscriber,
-             std::shared_ptr<Single> single)
-      : core_(std::move(core)), subscriber_(std::move(subscriber)), single_(std::move(single)) {}
-  ~SingleSink() override {
-    if (subscriber_ != nullptr) Complete(absl::InternalError("the message was lost"));
-  }
-
-  void Complete(LetterOutcome outcome) override {
-    const SubscriberPtr subscriber = std::move(subscriber_);
-    if (const auto core = core_.lock()) core->OnSingle(subscriber, *single_, outcome.status());
-  }
-  std::shared_ptr<Cancellation> cancellation() override {
-    return {single_, &single_->cancellation};
-  }
-
- private:
-  const std::weak_ptr<PublisherCore> core_;
-  SubscriberPtr subscriber_;  // null: completed
-  const std::shared_ptr<Single> single_;
-};
 
 // --- Queues ---
 
@@ -167,7 +121,7 @@ void PublisherCore::BeginNext(Subscriber& subscriber) {
   if (2 * subscriber.awaited <= subscriber.overflow && !IsAbandonedByStop(subscriber)) {
     subscriber.overflow = 0;
   }
-  if (!subscriber.looking_up) StopWaiting(subscriber);
+  StopWaiting(subscriber);
   if (subscriber.awaited == 0) {
     if (!subscriber.held_until.has_value()) ReleaseSuccessor(subscriber);
     return;
@@ -238,25 +192,17 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
   subscriber.window = 1;
   Pending& first = subscriber.queue.front();
   Attempts& attempts = subscriber.attempts;
-  if (first.kept && (away || subscriber.ended)) {
-    // It may have registered again, under an epoch that the watch has not reported.
-    const uint64_t epoch = subscriber.target->target.epoch;
-    if (IsNoSuchTarget(failure) && std::exchange(attempts.looked_up_epoch, epoch) != epoch) {
-      return Wait(failed, {.kind = NextStep::kLookUp}, failure);
-    }
+  Outbox& outbox = to_->outbox();
+  if (IsNoSuchTarget(failure)) {
+    ++env().counters()[&ActorStats::refreshed];
+    outbox.Failed(*subscriber.target, failure);
     return Relocate(failed, failure);
   }
-  Outbox& outbox = to_->outbox();
+  if (first.kept && (away || subscriber.ended)) return Relocate(failed, failure);
+  if (AwaitRoom(failed, failure)) return;
   outbox.Failed(*subscriber.target, failure);
   if (first.maybe_executed) attempts.Failed(Delivery::kMaybeExecuted);
   ++attempts.made;
-  // Its member has said so twice, so it has gone, although the directory still lists it.
-  // Once is enough where Location::Failed needs no confirmation.
-  if (IsNoSuchTarget(failure) &&
-      (attempts.looked_up_epoch == subscriber.target->target.epoch ||
-       (subscriber.target->single_use && !IsVanished(failure) && outbox.HasAll()))) {
-    return Relocate(failed, failure);
-  }
   const NextStep next = outbox.Decide({.status = failure,
                                        .target = subscriber.target->target,
                                        .policy = to_->policy(),
@@ -265,7 +211,6 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
                                        .budgeted_attempt = first.item->budgeted_attempt},
                                       attempts);
   first.maybe_executed = attempts.MayHaveRun();
-  if (next.kind == NextStep::kLookUp) return Wait(failed, next, failure);
   const bool unlisted = next.kind != NextStep::kFail &&
                         outbox.Find(subscriber.target->target) == nullptr && outbox.HasAll();
   if (IsClosed(failure) || unlisted) return Relocate(failed, failure);
@@ -295,17 +240,18 @@ PublisherCore::SubscriberPtr PublisherCore::StandIn(const Subscriber& subscriber
   return nullptr;
 }
 
-void PublisherCore::Wait(const SubscriberPtr& subscriber, NextStep step, const absl::Status& why) {
+void PublisherCore::Wait(const SubscriberPtr& subscriber, NextStep step, const absl::Status& why,
+                         uint32_t seen) {
   StopWaiting(*subscriber);
-  subscriber->looking_up = step.kind == NextStep::kLookUp;
   subscriber->ticket = to_->outbox().WhenDue(
-      step, IfAlive(this, &PublisherCore::OnWaited, subscriber, subscriber->waits, why));
+      step, IfAlive(this, &PublisherCore::OnWaited, subscriber, subscriber->waits, why), seen);
 }
 
 void PublisherCore::StopWaiting(Subscriber& subscriber) {
-  if (subscriber.ticket == nullptr) return;
-  to_->outbox().Withdraw(*std::exchange(subscriber.ticket, nullptr));
-  subscriber.looking_up = false;
+  if (subscriber.ticket != nullptr)
+    to_->outbox().Withdraw(*std::exchange(subscriber.ticket, nullptr));
+  if (subscriber.place != nullptr)
+    env().room_queues().Leave(*std::exchange(subscriber.place, nullptr));
   ++subscriber.waits;
 }
 
@@ -313,27 +259,61 @@ void PublisherCore::OnWaited(const SubscriberPtr& subscriber, uint64_t number,
                              const absl::Status& why, const absl::Status& waited) {
   Lock lock(mutex_);
   if (subscriber->waits != number) return;
-  const bool looked_up = subscriber->looking_up;
   StopWaiting(*subscriber);
-  Outbox& outbox = to_->outbox();
-  CandidatePtr listed = outbox.Find(subscriber->target->target);
-  const bool needs_successor = HasKept(*subscriber) && subscriber->ended && subscriber->disrupted;
   if (!waited.ok()) {
     while (subscriber->awaited > 0) Abandon(subscriber, 0, waited);
-  } else if (!needs_successor && (listed != nullptr || !looked_up)) {
-    if (listed != nullptr) subscriber->target = std::move(listed);
-    if (HasKept(*subscriber)) HandOver(subscriber);
-    MarkReady(subscriber);
-  } else if (needs_successor || outbox.HasAll() || subscriber->awaited == 0) {
+  } else if (HasKept(*subscriber) && subscriber->ended &&
+             (subscriber->disrupted || IsNoSuchTarget(why))) {
     Relocate(subscriber, why);
   } else {
-    // Only a complete directory can tell whether it has unsubscribed or is registering again.
-    subscriber->looking_up = true;
-    subscriber->ticket = to_->WhenListed(
-        IfAlive(this, &PublisherCore::OnWaited, subscriber, subscriber->waits, why));
+    if (CandidatePtr listed = to_->outbox().Find(subscriber->target->target))
+      subscriber->target = std::move(listed);
+    if (HasKept(*subscriber)) HandOver(subscriber);
+    MarkReady(subscriber);
   }
   Pump(lock);
 }
+
+// --- Full mailboxes and connections ---
+
+bool PublisherCore::AwaitRoom(const SubscriberPtr& subscriber, const absl::Status& failure) {
+  const CallPolicy& policy = to_->policy();
+  const bool may_wait = waits_for_slow() && policy.attempts > 1 && policy.retry_rejected &&
+                        policy.deduplicate.count() == 0;
+  if (!may_wait || !IsOverload(failure) || IsDropped(failure)) return false;
+  const Candidate& target = *subscriber->target;
+  const bool mailbox = absl::StrContains(failure.message(), kMailboxIsFull);
+  if (!mailbox && (IsRemote(failure) || target.here)) return false;
+  if (to_->Another({&subscriber->target, 1}) != nullptr) return false;
+  std::unique_ptr<RoomQueues::Place>& place = subscriber->place;
+  if (place == nullptr) place = std::make_unique<RoomQueues::Place>();
+  place->key = {target.target.member, mailbox ? target.mailbox : RoomQueues::kConnection};
+  place->rejection = failure;
+  subscriber->attempts.Failed(Delivery::kRejected);
+  env().room_queues().Join(*place, Now(),
+                           IfAlive(this, &PublisherCore::OnRoom, subscriber, subscriber->waits));
+  return true;
+}
+
+bool PublisherCore::QueueBehindOthers(const SubscriberPtr& subscriber) {
+  if (subscriber->place != nullptr || subscriber->sent > 0 || grouped()) return false;
+  const Candidate& target = *subscriber->target;
+  return AwaitRoom(subscriber,
+                   env().room_queues().Obstacle({target.target.member, target.mailbox}));
+}
+
+void PublisherCore::OnRoom(const SubscriberPtr& subscriber, uint64_t number, Duration round_trip) {
+  Lock lock(mutex_);
+  // Skip a retry that would expire in flight, because its outcome would be unknown.
+  if (subscriber->waits == number && Now() + 2 * round_trip < subscriber->deadline) {
+    ++env().counters()[&ActorStats::retries];
+    subscriber->place->retried = Now();
+    MarkReady(subscriber);
+  }
+  Pump(lock);
+}
+
+// --- Subscribers that have gone ---
 
 bool PublisherCore::HandOver(const SubscriberPtr& gone) {
   Subscriber& subscriber = *gone;
@@ -376,6 +356,7 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
     next->used = true;
     next->held_until = Now() + (IsAbsent(subscriber) ? kLongestHoldIfAbsent : kLongestHold);
     subscriber.successor = std::move(next);
+    WakeAt(Now() + kHealthCheck);
   }
   if (subscriber.sent == 0 || subscriber.awaited == 0) BeginNext(subscriber);
   return true;
@@ -394,6 +375,9 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   Subscriber& subscriber = *gone;
   const bool refused = IsNoSuchTarget(why) || IsClosed(why);
   subscriber.ended |= refused;
+  // Read these before the holders, because the watch and the lookup run on another thread.
+  const uint32_t seen = to_->outbox().changes();
+  const bool missing = to_->outbox().IsMissing(subscriber.target->target);
   if (HandOver(gone)) return;
   const Target& target = subscriber.target->target;
   CandidatePtr successor;
@@ -412,7 +396,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   const bool unsubscribed = subscriber.target->single_use
                                 ? ended_for_good || subscriber.target->draining
                                 : replaced || (IsNoSuchTarget(why) && !subscriber.disrupted);
-  if (unsubscribed) subscriber.expected = false;
+  if (unsubscribed && !missing) subscriber.expected = false;
   const bool had_kept = HasKept(subscriber);
   for (size_t i = 0; i < subscriber.queue.size();) {
     Pending& pending = subscriber.queue[i];
@@ -420,7 +404,12 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
     const bool missed_by_successor =
         successor != nullptr &&
         std::find(audience.begin(), audience.end(), successor) == audience.end();
-    if (pending.maybe_executed || missed_by_successor) {
+    if (missing) {
+      // Keep all messages until the directory has said whether the name has a later holder.
+      pending.kept = true;
+      if (subscriber.target->follows_actor || unsubscribed) pending.promised = false;
+      ++i;
+    } else if (pending.maybe_executed || missed_by_successor) {
       Attempts retry;
       retry.Failed(pending.maybe_executed ? Delivery::kMaybeExecuted : DeliveryOf(why));
       Settle(Take(subscriber, i), subscriber.target, retry.Error(why, &target));
@@ -439,26 +428,38 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   if (!had_kept || subscriber.queue.empty()) BeginNext(subscriber);
   if (subscriber.queue.empty()) return;
   PassKept(subscriber);
-  Wait(gone, {.kind = NextStep::kWait}, why);
+  // Poll only a member that responds and has no final answer yet, such as one that drains.
+  const bool needs_successor = missing || (subscriber.ended && subscriber.disrupted);
+  const bool needs_connection = !refused && (IsDisconnected(why) || absl::IsNotFound(why));
+  Wait(gone, {.kind = needs_successor || needs_connection ? NextStep::kSleep : NextStep::kWait},
+       why, seen);
+  if (needs_connection) env().locations().WhenConnected(target.member);
 }
 
 bool PublisherCore::HasKept(Subscriber& subscriber) {
   return subscriber.awaited > 0 && subscriber.queue[*FirstAwaited(subscriber)].kept;
 }
 
-void PublisherCore::PassKept(Subscriber& subscriber) {
+bool PublisherCore::PassKept(Subscriber& subscriber) {
+  // Wait for the lookup of a missing subscriber that has probably moved or registered again, so that the
+  // report lists it. A subscription has more probably ended.
+  const bool subscription = subscriber.target->single_use || subscriber.target->follows_actor;
+  if (to_->outbox().IsMissing(subscriber.target->target) &&
+      (!(subscription || subscriber.stalled) || !to_->outbox().HasAll()))
+    return false;
   const CallPolicy& policy = to_->policy();
   // A local subscriber may be stopping with this node, which must not wait for its successor.
   const bool moves = (subscriber.target->exclusive || GroupWaitsFor(subscriber)) &&
                      !subscriber.target->here &&
                      Now() < subscriber.deadline - policy.deadline + policy.hand_over;
-  if (moves && HasWindow() && (grouped() || !to_->outbox().facts().reachable)) return;
+  if (moves && HasWindow() && (grouped() || !to_->outbox().facts().reachable)) return false;
   for (size_t i = 0; i < subscriber.queue.size(); ++i) {
     Pending& pending = subscriber.queue[i];
     if (!pending.kept || pending.reported) continue;
     pending.promised = GroupWaitsFor(subscriber);
     Report(pending, nullptr, absl::OkStatus());
   }
+  return true;
 }
 
 void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
@@ -471,7 +472,9 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
   if (subscriber->awaited > 0 && subscriber->deadline <= Now()) {
     ++env().counters()[&ActorStats::verbs_expired];
     Abandon(subscriber, *FirstAwaited(*subscriber),
-            absl::DeadlineExceededError("the deadline of the publication has passed"));
+            subscriber->awaits_room()
+                ? subscriber->place->rejection
+                : absl::DeadlineExceededError("the deadline of the publication has passed"));
   }
   if (subscriber->awaited == 0) return;
   if (subscriber->by_name != nullptr) CheckHost(*subscriber);
@@ -482,381 +485,13 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
     ReleaseSuccessor(*subscriber);
   }
   if (HasKept(*subscriber)) {
-    PassKept(*subscriber);
+    const bool sleeps = PassKept(*subscriber) && subscriber->stalled &&
+                        subscriber->successor == nullptr && subscriber->by_name == nullptr;
+    if (sleeps) return WakeAt(subscriber->deadline);
   } else if (waits_for_slow() && IsAbsent(*subscriber)) {
     StopWaitingFor(subscriber);
   }
   WakeAt(std::min(subscriber->deadline, Now() + kHealthCheck));
-}
-
-// --- Sending ---
-
-void PublisherCore::Send(const MemberPtr& member) {
-  if (carrier_ == nullptr || member->writing) return;
-  bool busy = false;
-  if (!member->ready.empty() || !member->changes.empty()) {
-    std::vector<SubscriberPtr> ready = std::exchange(member->ready, {});
-    for (const SubscriberPtr& subscriber : ready) subscriber->ready = false;
-    std::erase_if(ready, [](const SubscriberPtr& one) {
-      return one->ticket != nullptr || one->single != nullptr || one->sent == one->queue.size() ||
-             one->held_until.has_value();
-    });
-    member->used = Now();
-    busy = !member->open && IsBusy(*member, ready);
-    member->open ? SendFrames(*member, ready) : SendSingly(*member, ready);
-  }
-  if (!member->frames.empty()) Write(member);
-  if (busy && member->stream == nullptr && !member->opening &&
-      to_->policy().deduplicate.count() == 0 && member->used >= member->next_open) {
-    Open(member);
-  }
-}
-
-bool PublisherCore::IsBusy(Member& member, const std::vector<SubscriberPtr>& ready) {
-  size_t publications = 0, deliveries = 0;
-  for (const SubscriberPtr& subscriber : ready) {
-    if (subscriber->by_name != nullptr) continue;
-    publications = std::max(publications, subscriber->queue.size());
-    deliveries += subscriber->queue.size();
-  }
-  // Keep counting through a backlog, because a long round trip alone may keep the rate low.
-  if (publications == 1 && member.counted_from + kBusyWithin <= member.used) {
-    member.counted_from = member.used;
-    member.singles = member.deliveries = 0;
-  }
-  publications += member.singles;
-  return publications >= kBusyPublications ||
-         (publications > 1 && deliveries + member.deliveries >= kBusyDeliveries);
-}
-
-void PublisherCore::SendSingly(Member& member, const std::vector<SubscriberPtr>& ready) {
-  struct Group {
-    EncodedMessage message;
-    std::shared_ptr<Single> single = std::make_shared<Single>();
-    std::vector<Target> targets = {};
-    std::vector<std::unique_ptr<OutcomeSink>> sinks = {};
-  };
-  std::map<std::pair<uint64_t, uint64_t>, Group> groups;  // by sequence and call
-  for (const SubscriberPtr& subscriber : ready) {
-    if (subscriber->by_name != nullptr) {
-      SendByName(subscriber);
-      continue;
-    }
-    Pending& first = subscriber->queue.front();
-    if (first.call == 0 && to_->policy().deduplicate.count() > 0) first.call = env().NextNumber();
-    const EncodedMessage& message = first.item->message;
-    const auto [at, added] = groups.try_emplace({message.publication->sequence, first.call});
-    Group& group = at->second;
-    if (added) {
-      to_->Stamp(group.message);
-      group.message.type = message.type;
-      group.message.same = {first.item->self, &message};
-      group.message.publication = message.publication;
-      group.message.for_all = message.for_all;
-      group.message.call = first.call;
-      group.message.deadline = subscriber->deadline;
-    }
-    group.message.deadline = std::max(group.message.deadline, subscriber->deadline);
-    group.targets.push_back(subscriber->target->target);
-    group.sinks.push_back(std::make_unique<SingleSink>(weak_from_this(), subscriber, group.single));
-    ++group.single->waiting;
-    subscriber->single = group.single;
-    subscriber->sent = 1;
-  }
-  for (auto& [key, group] : groups) {
-    ++member.singles;
-    member.deliveries += group.targets.size();
-    unlocked_.push_back(
-        [carrier = carrier_, name = member.name, sent = std::move(group)]() mutable {
-          carrier->DeliverMany(name, sent.targets, sent.message, std::move(sent.sinks));
-        });
-  }
-}
-
-void PublisherCore::SendByName(const SubscriberPtr& subscriber) {
-  const Pending& first = subscriber->queue.front();
-  // Without a marker, either the hosts are restarting or the subscription has ended.
-  if (first.kept && !declared_.contains(subscriber->target->target.name)) return;
-  const auto single = subscriber->single = std::make_shared<Single>();
-  single->waiting = subscriber->sent = 1;
-  const std::shared_ptr<const EncodedMessage> original(first.item->self, &first.item->message);
-  unlocked_.push_back([weak = weak_from_this(), subscriber, single, original] {
-    Inheritance parent;
-    parent.cancellation = std::shared_ptr<Cancellation>(single, &single->cancellation);
-    EncodedMessage message = SameAs(original);
-    message.meta = std::make_shared<const MessageContext>(std::move(parent));
-    StartSend(subscriber->by_name, std::move(message),
-              SendCompletion([weak, subscriber, single](const absl::Status& outcome) {
-                if (const auto core = weak.lock()) core->OnSingle(subscriber, *single, outcome);
-              }));
-  });
-}
-
-void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const Single& single,
-                             const absl::Status& outcome) {
-  Lock lock(mutex_);
-  if (subscriber->single.get() != &single) return;
-  --subscriber->single->waiting;
-  subscriber->single = nullptr;
-  subscriber->sent = 0;
-  // A message by name has had its retries.
-  if (outcome.ok() || subscriber->by_name != nullptr) {
-    subscriber->stalled = subscriber->disrupted = subscriber->ended = false;
-    subscriber->host_failed = TimePoint::max();
-    to_->outbox().Answered(*subscriber->target);
-    Settle(Take(*subscriber, 0), subscriber->target, outcome);
-    subscriber->window = std::min(subscriber->window + 1, kMaxMessagesPerFrame);
-    BeginNext(*subscriber);
-    MarkReady(subscriber);
-  } else {
-    OnFailure(subscriber, outcome);
-  }
-  Pump(lock);
-}
-
-void PublisherCore::SendFrames(Member& member, const std::vector<SubscriberPtr>& ready) {
-  // Subscribers that get the same messages next share a frame. Mostly all do.
-  struct Frame {
-    std::vector<const Item*> items;
-    std::vector<uint64_t> slots;
-  };
-  std::vector<Frame> frames;
-  absl::flat_hash_map<std::tuple<const Item*, const Item*, size_t>, size_t> by_ends;
-  std::vector<const Item*> items;
-  // What is in flight can't be dropped any more, so most of a slow subscriber's queue stays here.
-  const size_t most = waits_for_slow() ? kMaxMessagesPerFrame : (options_.max_behind + 3) / 4;
-  for (const SubscriberPtr& one : ready) {
-    Subscriber& subscriber = *one;
-    const size_t window = std::min({subscriber.queue.size(), subscriber.window, most});
-    items.clear();
-    size_t bytes = 0;
-    for (; subscriber.sent < window && subscriber.sent_bytes < kMaxBytesInFlight;
-         ++subscriber.sent) {
-      const Item& item = *subscriber.queue[subscriber.sent].item;
-      if (!items.empty() && bytes + item.bytes > kMaxTopicFrameBytes) {
-        MarkReady(one);
-        break;
-      }
-      items.push_back(&item);
-      bytes += item.bytes;
-      subscriber.sent_bytes += item.bytes;
-    }
-    if (items.empty()) continue;
-    if (subscriber.slot == 0) {
-      const Target& target = subscriber.target->target;
-      subscriber.slot = ++last_slot_;
-      member.slots.emplace(subscriber.slot, one);
-      member.changes.added.push_back({subscriber.slot, target.name.text(), target.epoch});
-    }
-    size_t& index = by_ends.try_emplace({items.front(), items.back(), items.size()}, frames.size())
-                        .first->second;
-    if (index < frames.size() &&
-        (frames[index].items != items ||
-         (frames[index].slots.size() + 1) * items.size() > kMaxDeliveriesInFlight)) {
-      index = frames.size();
-    }
-    if (index == frames.size()) frames.push_back({.items = items, .slots = {}});
-    frames[index].slots.push_back(subscriber.slot);
-  }
-  if (frames.empty() && !member.changes.empty()) frames.emplace_back();
-  for (Frame& frame : frames) {
-    TopicHeader header = std::exchange(member.changes, {});
-    header.to = std::move(frame.slots);
-    size_t bytes = 0;
-    for (const Item* item : frame.items) bytes += TopicMessageBytes(item->message);
-    Buffer& encoded = member.frames.emplace_back(EncodeTopicHeader(header, bytes));
-    for (const Item* item : frame.items) AppendTopicMessage(item->message, encoded);
-  }
-}
-
-// --- The stream ---
-
-void PublisherCore::Open(const MemberPtr& member) {
-  member->opening = true;
-  member->singles = member->deliveries = 0;
-  const CallPolicy& policy = to_->policy();
-  Buffer open;
-  Encode(TopicOpen{.publisher = id_,
-                   .incarnation = incarnation_,
-                   .acknowledge = static_cast<uint8_t>(policy.acknowledge),
-                   .timeout_ms = static_cast<uint32_t>(policy.deadline.count()),
-                   .from = to_->from().has_value() ? to_->from()->text() : "",
-                   .follows_actors = true,
-                   .for_all = !grouped()},
-         open)
-      .IgnoreError();
-  // Pump keeps this object.
-  unlocked_.push_back([this, carrier = carrier_, member, open = std::move(open)] {
-    absl::StatusOr<Stream> opened = carrier->OpenTopic(member->name, open.view());
-    const absl::Status status = opened.status();
-    const auto stream = opened.ok() ? std::make_shared<Stream>(*std::move(opened)) : nullptr;
-    ClientInterception interception = carrier->InterceptionFor(member->name);
-    const InterceptorPtr interceptor =
-        interception.chain != nullptr ? std::make_shared<FrameInterceptor>(std::move(interception))
-                                      : nullptr;
-    Lock lock(mutex_);
-    member->opening = false;
-    // It may have been closed or removed meanwhile.
-    if (carrier_ == nullptr || member->subscribers == 0) return;
-    if (stream == nullptr) return OnStreamEnd(*member, status);
-    member->stream = stream;
-    member->interceptor = interceptor;
-    WakeAt(Now() + kIdleStream);
-    lock.unlock();
-    Read(weak_from_this(), member, stream, interceptor);
-  });
-}
-
-// It reads to the end even without the core, because a stream that is dropped counts as cancelled.
-void PublisherCore::Read(std::weak_ptr<PublisherCore> core, MemberPtr member,
-                         std::shared_ptr<Stream> stream, InterceptorPtr interceptor) {
-  Stream& from = *stream;
-  from.Read([core = std::move(core), member = std::move(member), stream = std::move(stream),
-             interceptor = std::move(interceptor)](const ReadResult& read) mutable {
-    absl::StatusOr<std::optional<TopicAck>> ack = AckIn(read, interceptor != nullptr);
-    const bool goes_on = ack.ok() && ack->has_value();
-    if (!ack.ok() && read.ok()) stream->Cancel();
-    if (interceptor != nullptr && goes_on) interceptor->OnAck(**ack);
-    if (interceptor != nullptr && !goes_on) {
-      interceptor->OnEnd(ack.ok() ? NotSent(absl::UnavailableError("the topic's stream has ended"))
-                                  : ack.status());
-    }
-    if (const auto self = core.lock()) self->OnRead(member, stream, ack);
-    if (goes_on)
-      Read(std::move(core), std::move(member), std::move(stream), std::move(interceptor));
-  });
-}
-
-void PublisherCore::OnRead(const MemberPtr& member, const std::shared_ptr<Stream>& stream,
-                           const absl::StatusOr<std::optional<TopicAck>>& read) {
-  Lock lock(mutex_);
-  if (member->stream != stream) return;
-  if (!read.ok() || !read->has_value()) {
-    OnStreamEnd(*member, read.status());
-  } else if (const absl::Status taken = TakeAck(*member, **read); !taken.ok()) {
-    unlocked_.push_back([stream] { stream->Cancel(); });
-    OnStreamEnd(*member, taken);
-  }
-  Pump(lock);
-}
-
-absl::Status PublisherCore::TakeAck(Member& member, const TopicAck& ack) {
-  member.open = true;
-  for (const auto& [slot, count] : ack.done) {
-    const auto found = member.slots.find(slot);
-    if (found == member.slots.end()) continue;
-    Subscriber& subscriber = *found->second;
-    if (count > subscriber.sent)
-      return absl::InvalidArgumentError("topic: invalid acknowledgement");
-    const size_t awaited = subscriber.awaited;
-    for (uint64_t i = 0; i < count; ++i) {
-      const Pending done = Take(subscriber, 0);
-      if (done.item == nullptr) continue;
-      subscriber.sent_bytes -= done.item->bytes;
-      Settle(done, subscriber.target, absl::OkStatus());
-    }
-    subscriber.sent -= count;
-    subscriber.acknowledged += count;
-    subscriber.window = std::min<size_t>(subscriber.window + count, kMaxMessagesPerFrame);
-    subscriber.stalled = subscriber.disrupted = subscriber.ended = false;
-    to_->outbox().Answered(*subscriber.target);
-    if (subscriber.awaited != awaited) BeginNext(subscriber);
-    MarkReady(found->second);
-  }
-  for (const auto& [slot, outcome, refusal] : ack.failed) {
-    const auto found = member.slots.find(slot);
-    if (found == member.slots.end()) continue;
-    const SubscriberPtr subscriber = found->second;
-    const absl::Status failure =
-        refusal.ok() ? DecodeOutcome(BytesView(outcome)).status() : refusal;
-    if (subscriber->sent == 0 || failure.ok())
-      return absl::InvalidArgumentError("topic: invalid failure");
-    const bool awaited = subscriber->queue.front().item != nullptr;
-    Rewind(subscriber);
-    if (awaited) OnFailure(subscriber, failure);
-  }
-  return absl::OkStatus();
-}
-
-void PublisherCore::Write(const MemberPtr& member) {
-  member->writing = true;
-  unlocked_.push_back(
-      [stream = member->stream, interceptor = member->interceptor,
-       frame = std::move(member->frames.front()),
-       written = IfAlive(this, &PublisherCore::OnWritten, member, member->stream)]() mutable {
-        if (interceptor != nullptr) frame = interceptor->OnFrame(std::move(frame));
-        stream->Write(std::move(frame), std::move(written));
-      });
-  member->frames.pop_front();
-}
-
-void PublisherCore::OnWritten(const MemberPtr& member, const std::shared_ptr<Stream>& stream,
-                              const absl::Status& written) {
-  Lock lock(mutex_);
-  if (member->stream != stream) return;
-  if (written.ok()) {
-    member->writing = false;
-    // New frames are made only when these are written, so that each has as many messages as possible.
-    if (!member->frames.empty()) Write(member);
-  } else {
-    // The stream may still be open, if the frame was too large. The member then finishes what it
-    // has got, and ends the stream. Until that end, `writing` keeps further frames back.
-    unlocked_.push_back([stream] { stream->CloseSend(); });
-  }
-  Pump(lock);
-}
-
-void PublisherCore::CheckIdle(Member& member) {
-  if (member.stream == nullptr) return;
-  const auto idle = [](const auto& slot) { return slot.second->awaited == 0; };
-  const bool due = member.used + kIdleStream <= Now();
-  if (!due || !std::all_of(member.slots.begin(), member.slots.end(), idle)) {
-    return WakeAt((due ? Now() : member.used) + kIdleStream);
-  }
-  CloseStream(member);
-}
-
-void PublisherCore::CloseStream(Member& member) {
-  if (member.stream == nullptr) return;
-  // A subscriber may never finish a message that was abandoned, so such a stream is cancelled.
-  const auto settled = [](const auto& slot) { return slot.second->sent == 0; };
-  const bool clean = !member.writing && member.changes.empty() &&
-                     std::all_of(member.slots.begin(), member.slots.end(), settled);
-  unlocked_.push_back(
-      [stream = member.stream, clean] { clean ? stream->CloseSend() : stream->Cancel(); });
-  OnStreamEnd(member, absl::OkStatus());
-}
-
-void PublisherCore::OnStreamEnd(Member& member, const absl::Status& why) {
-  const bool left = absl::IsNotFound(why) && DeliveryOf(why) == Delivery::kNotSent;
-  const bool refused = !member.open && !why.ok() && !IsUnreachable(why) && !left;
-  member.next_open = Now() + (refused ? kReopenAfterRefusal : kReopenAfterLoss);
-  member.stream = nullptr;
-  if (member.interceptor != nullptr)
-    unlocked_.push_back([ended = std::move(member.interceptor)] {});
-  member.open = member.writing = false;
-  member.frames.clear();
-  member.changes = {};
-  std::vector<SubscriberPtr> subscribers;
-  for (const auto& [slot, subscriber] : member.slots) subscribers.push_back(subscriber);
-  // The order of a hash map differs from run to run.
-  std::sort(subscribers.begin(), subscribers.end(),
-            [](const auto& a, const auto& b) { return a->slot < b->slot; });
-  for (const SubscriberPtr& subscriber : subscribers) {
-    size_t lost = 0;
-    for (size_t i = 0; !why.ok() && !subscriber->ended && i < subscriber->sent; ++i) {
-      subscriber->queue[i].maybe_executed = true;
-      lost += subscriber->queue[i].item != nullptr;
-    }
-    Rewind(subscriber);
-    if (lost == 0) continue;
-    const absl::Status failure = WithDelivery(why, Delivery::kMaybeExecuted, IsRemote(why));
-    if (to_->policy().retry_maybe_executed) {
-      OnFailure(subscriber, failure);
-      continue;
-    }
-    for (; lost > 0; --lost) Abandon(subscriber, 0, failure);
-  }
 }
 
 }  // namespace grid::internal

@@ -1,0 +1,32 @@
+// Details of the rejections of a message, which its sender uses to decide what to do next. Pure functions.
+#ifndef GRID_GRID_ACTOR_INTERNAL_REJECTIONS_H_
+#define GRID_GRID_ACTOR_INTERNAL_REJECTIONS_H_
+
+#include "absl/status/status.h"
+#include "absl/strings/cord.h"
+#include "absl/strings/string_view.h"
+
+namespace grid::internal {
+
+// In each rejection by a full mailbox. Senders look for this text, because all releases send it.
+inline constexpr absl::string_view kMailboxIsFull = ": the mailbox is full";
+
+// What a member knows of a target that it does not have. Release 0.8 and earlier say nothing.
+enum class TargetFate { kUnknown, kEnded, kRegisteredAgain };
+
+inline constexpr absl::string_view kFateUrl = "grid/fate";
+
+inline absl::Status WithFate(absl::Status rejection, TargetFate fate) {
+  rejection.SetPayload(kFateUrl, absl::Cord(fate == TargetFate::kEnded ? "ended" : "registered"));
+  return rejection;
+}
+
+inline TargetFate FateOf(const absl::Status& rejection) {
+  const auto fate = rejection.GetPayload(kFateUrl);
+  if (!fate.has_value()) return TargetFate::kUnknown;
+  return *fate == "ended" ? TargetFate::kEnded : TargetFate::kRegisteredAgain;
+}
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_REJECTIONS_H_
