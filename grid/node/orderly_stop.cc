@@ -10,6 +10,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/system/own_publications.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/placement.h"
 #include "grid/node/cluster_discovery.h"
@@ -141,13 +142,20 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   const auto calls = CoreAccess::Of(manager)->DrainProgram();
   UnfinishedWork work = {[&] { return calls.expired(); }};
   actors.env()->lost_publications() = 0;
+  OwnPublications own_publications(actors);
   actors.BeginStop(limit);
   publish({{Member::kDraining, "true"}, {Member::kStopping, "true"}});
   for (const auto& entry : parts->supervisors()) {
     steps.Notify(end, [&](auto done) { entry.second->Stop(done); });
   }
-  actors.StopWhere(
-      [&](const Entry& actor, bool) { return CanEndEarly(actor, *parts, /*calls_run=*/true); });
+  bool calls_run = true;
+  const auto end_early = [&] {
+    actors.StopWhere([&](const Entry& actor, bool) {
+      return CanEndEarly(actor, *parts, calls_run) && !own_publications.Spares(actor.name);
+    });
+  };
+  own_publications.Advance(/*time_is_up=*/false);
+  end_early();
 
   // Slow work must not use up the time of the stop hooks. An idle actor that a message starts again
   // can end beside that work. The others can once this member only waits for other nodes' responses.
@@ -156,8 +164,9 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
     return has_hook && StartsOnCall(actor, *parts);
   };
   TimePoint next_hooks = clock.Now() + limit / 10;
-  const auto run_hooks = [&] {
+  const auto end_ready_actors = [&] {
     const TimePoint now = clock.Now();
+    if (own_publications.Advance(/*time_is_up=*/false)) end_early();
     if (now >= end - limit / 10)
       actors.StopWhere(with_hook);  // late messages may have started some
     if (now < next_hooks) return;
@@ -171,26 +180,28 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
 
   // 2. Finish the running calls and the mailboxes, while the other actors still serve that work. A call
   // that does not end must leave time for the mailboxes, and those for OnStop.
-  steps.Finish(end - limit / 2, work, run_hooks);
+  steps.Finish(end - limit / 2, work, end_ready_actors);
   actors.AdmitOnly([weak = parts->weak_members()](const std::string& sender) {
     const auto alive = weak.lock();
     return alive != nullptr && HasWorkInStop(alive->View()->Find(sender));
   });
-  actors.StopWhere(
-      [&](const Entry& actor, bool) { return CanEndEarly(actor, *parts, /*calls_run=*/false); });
+  calls_run = false;
+  end_early();
+  work.emplace_back([&] { return own_publications.IsFinished(); });
   for (int link = 0; link <= kLongestChain; ++link) {
     if (link > 0 && is_member)
       actors.AddUnfinished(link == 1 ? SentBy::kAny : SentBy::kActors, work);
-    steps.Finish(end - limit / 10, work, run_hooks);
+    steps.Finish(end - limit / 10, work, end_ready_actors);
   }
 
   // 3. End all actors, and deliver their last messages. Each releases its name as it ends. While there
   // is time, the actors that no message would start again outlast the hooks that may call them.
+  own_publications.Advance(/*time_is_up=*/true);
   UnfinishedWork hooks;
   actors.StopWhere(on_call_with_hook, &hooks);
   steps.Finish(end - std::max<Duration>(limit / 2, ActorOptions().stop_timeout), hooks);
   actors.StopWhere(with_hook, &hooks);
-  steps.Finish(end - limit / 20, hooks, run_hooks);
+  steps.Finish(end - limit / 20, hooks, end_ready_actors);
   actors.StopWhere([](const Entry&, bool) { return true; });
   for (int link = 0; link < kLongestChain; ++link) {
     actors.StopWhere(with_hook);  // those that the last messages have started
@@ -198,7 +209,7 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
     actors.env()->AddUnfinished(SentBy::kNone, work);
     if (is_member) actors.AddUnfinished(SentBy::kActors, work);
     work.emplace_back([&] { return moves->IsFinished(); });
-    steps.Finish(end, work, run_hooks);
+    steps.Finish(end, work, end_ready_actors);
   }
   actors.subscription_ends().LeaveKeptToSession();
   parts->HandOverRevivals();  // also now, because a blocked actor may take all remaining time

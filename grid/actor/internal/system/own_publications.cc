@@ -1,0 +1,60 @@
+#include "grid/actor/internal/system/own_publications.h"
+
+#include <optional>
+#include <utility>
+
+#include "grid/actor/internal/host/subscription_box.h"
+
+namespace grid::internal {
+namespace {
+
+std::vector<std::shared_ptr<Resident>> LocalSubscribers(const SystemCore& system,
+                                                        const Selector& selector) {
+  std::vector<std::shared_ptr<Resident>> found =
+      system.All(selector.under().value_or(Path::Root()));
+  std::erase_if(found, [&](const auto& resident) { return !selector.Matches(resident->entry()); });
+  return found;
+}
+
+}  // namespace
+
+OwnPublications::OwnPublications(SystemCore& system) : env_(*system.env()) {
+  for (const auto& publisher : env_.Publishers()) {
+    std::optional<LocalBacklog> backlog = publisher->Backlog();
+    if (!backlog.has_value()) continue;
+    std::vector<Receivers::iterator> receivers;
+    for (const auto& resident : LocalSubscribers(system, backlog->selector)) {
+      const std::shared_ptr<SubscriptionBox> subscription = SubscriptionOf(*resident);
+      const auto actor = subscription != nullptr ? subscription->Receiver() : resident->box();
+      if (actor == nullptr) continue;
+      Receiver& receiver =
+          receivers.emplace_back(receivers_.try_emplace(actor->name()).first)->second;
+      ++receiver.backlogs;
+      receiver.holders.insert(actor);
+    }
+    if (!receivers.empty()) backlogs_.push_back({*std::move(backlog), std::move(receivers)});
+  }
+}
+
+bool OwnPublications::Spares(const Name& actor) {
+  const auto found = receivers_.find(actor);
+  if (found == receivers_.end()) return false;
+  for (const auto& holder : found->second.holders) holder->CloseToOthers();
+  return true;
+}
+
+bool OwnPublications::Advance(bool time_is_up) {
+  const size_t before = receivers_.size();
+  std::erase_if(backlogs_, [&](const Backlog& backlog) {
+    const LocalBacklog::Left left = backlog.publications.left();
+    if (left.awaited && !time_is_up) return false;
+    env_.lost_publications() += left.undelivered;
+    for (const auto receiver : backlog.receivers) {
+      if (--receiver->second.backlogs == 0) receivers_.erase(receiver);
+    }
+    return true;
+  });
+  return receivers_.size() < before;
+}
+
+}  // namespace grid::internal
