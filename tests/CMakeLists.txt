@@ -49,7 +49,7 @@ endforeach()
 set(simulations scenario/cluster/simulation_test.cc scenario/cluster/moving_addresses_test.cc
                 scenario/actors/delivery_rules_test.cc scenario/cluster/orderly_stops_test.cc
                 scenario/actors/topic_stops_test.cc scenario/actors/revival_test.cc
-                scenario/actors/many_topics_test.cc)
+                scenario/actors/many_topics_test.cc scenario/actors/subscription_model_test.cc)
 grid_join(simulations simulation)
 grid_program(simulation SOURCES ${simulations} LINK grid_testing GTest::gmock_main)
 grid_program(gossip_simulation SOURCES unit/membership/gossip_simulation_test.cc LINK grid_testing GTest::gmock_main)
