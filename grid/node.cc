@@ -17,8 +17,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_host.h"
-#include "grid/actor/internal/host/subscription_box.h"
 #include "grid/actor/internal/system/system_core.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/base/host_url.h"
 #include "grid/discovery/internal/seeds.h"
 #include "grid/loop/io_strand.h"
@@ -512,18 +512,24 @@ Publisher Node::Topic(std::string_view path) const {
 }
 
 absl::StatusOr<ActorHandle> Node::Subscribe(std::string_view topic, ActorFactory factory) {
-  if (const auto name = internal::SubscriberName(topic, 0); !name.ok()) return name.status();
+  if (const auto name = internal::SubscriberName(topic, uint64_t{0}); !name.ok())
+    return name.status();
   if (!HasDirectory()) return inside_->NoPartsError("Subscribe");
   if (OnOwnThread()) {
     return absl::FailedPreconditionError(
-        "Subscribe blocks, so the node's own threads can't call it: use ActorSystem::Start");
+        "Subscribe blocks, so the node's own threads can't call it: pass a completion token");
   }
   auto token = asio::use_future;
   return internal::Initiate<decltype(token), absl::StatusOr<ActorHandle>>(
-             token, &internal::SystemCore::StartSubscriber,
-             &static_cast<internal::SystemCore&>(actors().host()), topic, std::move(factory),
-             /*spends_credit=*/true)
+             token, &Node::StartSubscribe, this, topic, std::move(factory), /*blocks=*/true)
       .get();
+}
+
+void Node::StartSubscribe(std::string_view topic, ActorFactory factory, bool blocks,
+                          Completion<absl::StatusOr<ActorHandle>> completion) {
+  if (!HasDirectory()) return completion.Post(inside_->NoPartsError("Subscribe"));
+  static_cast<internal::SystemCore&>(actors().host())
+      .StartSubscriber(topic, std::move(factory), /*spends_credit=*/blocks, std::move(completion));
 }
 
 absl::Status Node::Ready() const {

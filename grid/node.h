@@ -145,15 +145,27 @@ class Node {
   Publisher Topic(std::string_view path) const;
 
   // Calls `function` for each message that is published to `topic` from now on (actor/publisher.h).
-  // It may be a coroutine, and must not block; see Hears in actor/subscriber.h. Blocks until the
-  // subscription is registered, and returns the handle that stops it. Call it after Start, and not on
-  // one of the node's own threads. It skips other types that a Publisher sends to all subscribers.
+  // In `topic`, "*" matches one segment, and a final "**" any number; the first segment is literal.
+  // `function` may take the message's topic as well, may be a coroutine, and must not block; see Hears in
+  // actor/subscriber.h. It skips other types that a Publisher sends to all subscribers.
+  //
+  // Blocks until the publishers know of the subscription (grid/docs/topics.md has the exceptions), and returns
+  // the handle that stops it. Call it after Start, and not on one of the node's own threads.
   //
   //   node.Subscribe("shop/news", kNews, [](const std::string& text) { Show(text); });
   template <typename Req, typename Function>
   absl::StatusOr<ActorHandle> Subscribe(std::string_view topic, const MessageType<Req>& type,
                                         Function function) {
     return Subscribe(topic, Hears(type, std::move(function)));
+  }
+  // The same without blocking, on any thread. Completes with the absl::StatusOr<ActorHandle>, on the
+  // associated executor or else on a thread that must not block. It can't be cancelled.
+  template <typename Req, typename Function, typename Token>
+  auto Subscribe(std::string_view topic, const MessageType<Req>& type, Function function,
+                 Token&& token) {
+    return internal::Initiate<Token, absl::StatusOr<ActorHandle>>(
+        token, &Node::StartSubscribe, this, std::string(topic), Hears(type, std::move(function)),
+        /*blocks=*/false);
   }
 
   // Returns a group for plain RPC (peer_group.h) that follows the members that pass `filter`, this
@@ -209,6 +221,8 @@ class Node {
   void Host(std::string_view path, Activation activation, Kind::Factory factory,
             std::vector<DeclaredMessage> messages);
   absl::StatusOr<ActorHandle> Subscribe(std::string_view topic, ActorFactory factory);
+  void StartSubscribe(std::string_view topic, ActorFactory factory, bool blocks,
+                      Completion<absl::StatusOr<ActorHandle>> completion);
   // Checks the options, and makes the parts.
   absl::Status Prepare();
   // Listens, and begins to join.

@@ -141,7 +141,8 @@ class ActorContext {
   // Subscribes this actor to `topic` (publisher.h), until it unsubscribes or ends. A restart keeps
   // the subscription, and a second call adds none. An exclusive actor that moves and subscribes again
   // gets the messages that its publishers have kept (grid/docs/topics.md).
-  // Completes once it is registered, on the associated executor or else the control thread. Errors as
+  // `topic` may be a pattern, as for Node::Subscribe, and Sender::topic has the topic of each message.
+  // Completes as Node::Subscribe returns, on the associated executor or else the control thread. Errors as
   // ActorSystem::Start: it counts for max_actors, and an isolated actor gets kFailedPrecondition.
   template <typename Token = boost::asio::use_awaitable_t<>>
   auto Subscribe(std::string_view topic, Token&& token = Token()) {

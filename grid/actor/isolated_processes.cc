@@ -169,6 +169,7 @@ class IsolatedActor final : public Actor {
     SetCaller(letter.sender->process, frame);
     if (letter.sender->actor.has_value()) frame.actor = letter.sender->actor->text();
     frame.published = WirePublication(letter.sender->publication);
+    frame.topic = letter.sender->topic();
     SetMeta(letter.sender->meta.get(), frame);
     const uint64_t id = ++last_id_;
     // The sender may keep it for longer than the process is there, which goes on its own thread.

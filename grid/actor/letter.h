@@ -28,6 +28,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -61,7 +62,13 @@ struct Sender {
   Priority priority = Priority::kDefault;  // inherited from a parent call
   // The publication goes to all subscribers, and not to one of each group. Not set for isolated actors.
   bool for_all = false;
-  uint16_t excess_us = 0;  // for the library: RequestContext::excess_us
+  uint16_t excess_us = 0;                         // for the library: RequestContext::excess_us
+  absl::InlinedVector<char, 64> topic_text = {};  // for the library
+
+  // The path to which the message was published, as the publisher states it. Empty for a plain message,
+  // and for a publisher of release 0.8 or earlier.
+  std::string_view topic() const { return {topic_text.data(), topic_text.size()}; }
+  void set_topic(std::string_view topic) { topic_text.assign(topic.begin(), topic.end()); }
 };
 
 // The result that the sender gets: a response, or an error with its delivery class.
@@ -200,7 +207,8 @@ struct Letter {
   std::shared_ptr<const Sender> sender = {};        // never null once it is delivered
   std::shared_ptr<Cancellation> cancellation = {};  // may be null
   ReplyToken reply = {};
-  TimePoint arrived = {};  // when it was read from the connection, or put into its mailbox
+  TimePoint arrived = {};   // when it was read from the connection, or put into its mailbox
+  bool by_pattern = false;  // it has come through the actor's own subscription to a pattern
 
   // Valid until the Letter is changed or moved. A moved-from Letter has an empty type.
   std::string_view type() const {

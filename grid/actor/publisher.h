@@ -2,7 +2,7 @@
 //
 // A topic is a path. Its subscribers are the shared registrations under it: actors or mailboxes
 // that were started there with Holding::kShared, in any process. There is no broker that could
-// fail.
+// fail. Subscriptions to patterns that match the path (Node::Subscribe) get its messages too.
 //
 //   Publisher orders(system.To(Selector::Under(*Path::Parse("shop/orders")), Routing::All()));
 //   absl::StatusOr<PublishReport> report = co_await orders.Publish(kOrder, order);
@@ -28,6 +28,7 @@
 // messages behind, each at most until the policy's deadline. If the acknowledgement level is below
 // kProcessed, only a full mailbox causes a delay. A subscriber whose member is suspect or down delays
 // none: publications report it as failed, and wait for it in a queue of up to `max_behind`.
+// The wait for a full mailbox or connection uses no attempt (grid/docs/topics.md has the exceptions).
 // PublisherOptions::slow avoids the delay for all slow subscribers. Each subscriber then has a queue
 // of its own, and still gets the messages in order:
 //
@@ -40,6 +41,7 @@
 //
 // Node::Stop, also of a client, waits for the publications that have completed and are still queued.
 // It fails with kDataLoss if one does not arrive at a group, or at a subscriber reported as reached.
+// The same holds for all earlier publications to the node's own subscribers.
 //
 // Copies are the same publisher. Publications in flight continue after the last copy is destroyed.
 // A Publisher may outlive the system: everything then fails with kFailedPrecondition or kCancelled.

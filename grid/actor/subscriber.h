@@ -11,6 +11,7 @@
 #define GRID_GRID_ACTOR_SUBSCRIBER_H_
 
 #include <memory>
+#include <string_view>
 #include <type_traits>
 #include <utility>
 
@@ -39,30 +40,49 @@ ActorFactory SubscriberFactory(const MessageType<Req>& type, Function function) 
   };
 }
 
+// Calls `hear` with the message, or else with the message and its topic.
+template <typename Hear, typename Req>
+decltype(auto) CallHear(Hear& hear, const Req& message,
+                        [[maybe_unused]] const std::string_view& topic) {
+  if constexpr (std::is_invocable_v<std::remove_const_t<Hear>&, const Req&>) {
+    return hear(message);
+  } else {
+    static_assert(std::is_invocable_v<std::remove_const_t<Hear>&, const Req&, std::string_view>,
+                  "a subscriber takes (const Req&) or (const Req&, std::string_view topic)");
+    return hear(message, topic);
+  }
+}
+
 }  // namespace internal
 
-// `hear` takes a const Req&, is copyable, and must not block (actor.h). It may be a coroutine: the
+// `hear` takes (const Req&) or (const Req&, std::string_view topic); see Sender::topic. Both arguments
+// last until it ends. It is copyable, and must not block (actor.h). It may be a coroutine: the
 // message is then acknowledged at its end, and the next one waits for that. An error that `hear`
 // returns is logged, and does not reach the publisher.
 template <typename Req, typename Hear>
 ActorFactory Hears(const MessageType<Req>& type, Hear hear) {
   static constexpr const char* kEvent = "the subscriber has failed";
-  if constexpr (internal::CoroutineOf<Hear, const Req&>) {
+  using Result = decltype(internal::CallHear(hear, std::declval<const Req&>(), {}));
+  if constexpr (internal::kIsAwaitable<Result>) {
     return internal::SubscriberFactory(
         type,
         [hear = std::move(hear)](const Req& message,
                                  ActorContext& context) mutable -> asio::awaitable<absl::Status> {
-          auto running = internal::AwaitAndLog(context, kEvent, hear(message));
+          const std::string_view topic = context.sender().topic();
+          auto running =
+              internal::AwaitAndLog(context, kEvent, internal::CallHear(hear, message, topic));
           co_await std::move(running);
           co_return absl::OkStatus();
         });
   } else {
     return internal::SubscriberFactory(
-        type, [hear = std::move(hear)](const Req& message, [[maybe_unused]] ActorContext& context) {
-          if constexpr (internal::HasStatus<std::invoke_result_t<const Hear&, const Req&>>) {
-            internal::LogIfError(context, kEvent, internal::StatusIn(hear(message)));
+        type, [hear = std::move(hear)](const Req& message, ActorContext& context) {
+          const std::string_view topic = context.sender().topic();
+          if constexpr (internal::HasStatus<Result>) {
+            internal::LogIfError(context, kEvent,
+                                 internal::StatusIn(internal::CallHear(hear, message, topic)));
           } else {
-            hear(message);
+            internal::CallHear(hear, message, topic);
           }
           return absl::OkStatus();
         });

@@ -269,6 +269,10 @@ class Directory {
   virtual absl::StatusOr<Watcher> WatchForCache(Selector selector) {
     return Watch(std::move(selector));
   }
+  // For the library: as WatchForCache, with WatchUse::kPatterns.
+  virtual absl::StatusOr<Watcher> WatchPatterns(Selector selector) {
+    return WatchForCache(std::move(selector));
+  }
   // For the library's caches: a feed of the changes below `path`. Its kSnapshot and kResynchronised have
   // no entries. A complete one says that all later changes follow, and an incomplete one that the
   // directory is unreachable or incomplete. kRemoved has only the name and the epoch. It may be left out

@@ -34,8 +34,9 @@ namespace grid {
 
 // The purpose of a watch. Readers and lookups each have a limit on watches to themselves. A cache
 // works without its watch, so it gets one only while all watches together are below the limit.
-// A feed gets only changes, so its OnAll has no entries.
-enum class WatchUse : uint8_t { kReader, kLookup, kCache, kFeed };
+// A feed gets only changes, so its OnAll has no entries. A node's one watch of the wildcard subscriptions
+// is exempt from the node's limit, and is retried after any refusal.
+enum class WatchUse : uint8_t { kReader, kLookup, kCache, kFeed, kPatterns };
 
 // A session: one incarnation of one member. The hosted directory ignores `member`, here and below,
 // and takes it from the connection.

@@ -25,6 +25,9 @@ class DirectoryClient final : public Directory {
   absl::StatusOr<Watcher> WatchForCache(Selector selector) override {
     return core_->Watch(std::move(selector), WatchUse::kCache);
   }
+  absl::StatusOr<Watcher> WatchPatterns(Selector selector) override {
+    return core_->Watch(std::move(selector), WatchUse::kPatterns);
+  }
   absl::StatusOr<Watcher> WatchChanges(const Path& path) override {
     if (!WatchesBeforeFeeds().has_value()) return Directory::WatchChanges(path);
     return core_->Watch(Selector::Under(path), WatchUse::kFeed);

@@ -425,9 +425,10 @@ absl::Status ServeWatches(Registrar& registrar, const std::shared_ptr<internal::
         const bool feed = !message.feed.empty();
         absl::StatusOr<Selector> selector = Selector::Parse(feed ? message.feed : message.selector);
         if (!selector.ok()) return stream.Finish(selector.status());
-        const WatchUse use = feed            ? WatchUse::kFeed
-                             : message.cache ? WatchUse::kCache
-                                             : WatchUse::kReader;
+        const WatchUse use = feed               ? WatchUse::kFeed
+                             : message.cache    ? WatchUse::kCache
+                             : message.patterns ? WatchUse::kPatterns
+                                                : WatchUse::kReader;
         const auto watch =
             std::make_shared<ServedWatch>(gate, std::move(stream), *std::move(selector),
                                           message.follow ? use : WatchUse::kLookup);

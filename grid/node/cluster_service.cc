@@ -10,6 +10,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "handlers/internal/interceptor_chain.h"
 #include "serialization/bytes.h"
 
@@ -31,14 +32,16 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
   TopicListener(Out stream, OutcomeReport report)
       : stream_(std::move(stream)), report_(std::move(report)) {}
 
-  void Begin(ActorSystem& system, const Name& name, RequestContext& context) {
+  void Begin(ActorSystem& system, const Name& name, std::string_view filter,
+             RequestContext& context) {
+    if (IsPattern(filter)) checked_ = &context;
     context.OnCancel([self = shared_from_this()] { self->End(absl::CancelledError("cancelled")); });
     system.Start(
         name,
         [self = shared_from_this()]() -> absl::StatusOr<std::unique_ptr<Actor>> {
           return std::make_unique<Subscriber>(self);
         },
-        {.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}},
+        {.holding = Holding::kShared, .attributes = WithFilter({{kSingleUseName, "true"}}, filter)},
         [self = shared_from_this()](absl::StatusOr<ActorHandle> started) {
           self->OnStarted(std::move(started));
         });
@@ -92,11 +95,12 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
         .type = std::string(letter.type()),
         .body = std::string(AsText(letter.body())),
         .from = sender.actor.has_value() ? sender.actor->text() : sender.process.host,
-        .number = sender.publication->sequence};
+        .number = sender.publication->sequence,
+        .topic = std::string(sender.topic())};
     if (letter.reply) letter.reply.Answer(Buffer());
     {
       std::lock_guard lock(mutex_);
-      if (ended_) return;
+      if (ended_ || !MayReceive(message.topic)) return;
       bytes_ += message.body.size();
       waiting_.push_back(std::move(message));
       while (waiting_.size() > kMostBehind || (bytes_ > kMostBytesBehind && waiting_.size() > 1)) {
@@ -106,6 +110,18 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
       }
     }
     Write();
+  }
+
+  // Checks a topic as if the caller subscribed to it. The lock keeps the stream, and so its context, open.
+  bool MayReceive(std::string_view topic) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (checked_ == nullptr || checked_->interceptors() == nullptr) return true;
+    InterceptedCall call(
+        checked_->caller(),
+        {CallRoute::Kind::kStream, kHearTopic.id(), {}, CallAction::kSubscribe, topic},
+        checked_->meta());
+    const absl::StatusOr<OutcomeReport> report = checked_->interceptors()->Run(call);
+    if (report.ok()) report->Send(absl::OkStatus());
+    return report.ok();
   }
 
   // One thread is in the loop: what completes inside Write comes back here, and is left to it.
@@ -136,6 +152,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
 
   Out stream_;
   const OutcomeReport report_;
+  const RequestContext* checked_ = nullptr;  // set for a pattern; valid until `ended_`
   std::mutex mutex_;
   std::optional<ActorHandle> subscriber_ ABSL_GUARDED_BY(mutex_);
   std::deque<HeardMessage> waiting_ ABSL_GUARDED_BY(mutex_);
@@ -188,11 +205,12 @@ absl::Status ServeCluster(Registrar& registrar, std::weak_ptr<ClusterMembership>
         const std::shared_ptr<ActorSystem> system = actors.lock();
         if (system == nullptr) return stream.Finish(Stops());
         const absl::StatusOr<Name> name =
-            Name::Parse(absl::StrCat(topic.path, "/heard-", ++*number));
+            SubscriberName(topic.path, absl::StrCat("heard-", ++*number));
         if (!name.ok()) return stream.Finish(name.status());
         const auto report = InterceptInHandler(context, CallAction::kSubscribe, topic.path);
         if (!report.ok()) return stream.Finish(report.status());
-        std::make_shared<TopicListener>(std::move(stream), *report)->Begin(*system, *name, context);
+        std::make_shared<TopicListener>(std::move(stream), *report)
+            ->Begin(*system, *name, topic.path, context);
       }));
   return status;
 }

@@ -50,10 +50,11 @@ struct HearTopic {
 struct HeardMessage {
   std::string type = {};
   std::string body = {};
-  std::string from = {};  // the actor that has sent it, otherwise the process
-  uint64_t number = 0;    // of its publication
-  uint64_t missed = 0;    // before it, as they came faster than they were read
-  MSGPACK_DEFINE_MAP(type, body, from, number, missed);
+  std::string from = {};   // the actor that has sent it, otherwise the process
+  uint64_t number = 0;     // of its publication
+  uint64_t missed = 0;     // before it, as they came faster than they were read
+  std::string topic = {};  // Sender::topic
+  MSGPACK_DEFINE_MAP(type, body, from, number, missed, topic);
 };
 
 inline constexpr SingleHandler<NoPayload, ClusterReport> kClusterReport{reserved::kClusterReport};

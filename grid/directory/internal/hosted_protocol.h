@@ -108,7 +108,8 @@ struct WatchMessage {
   // WatchUse::kFeed: its selector. `selector` then matches nothing, for leaders up to release 0.7.
   std::string feed = {};
   bool confirms = false;  // the reader confirms marks; missing in release 0.8 and earlier
-  MSGPACK_DEFINE_MAP(selector, follow, cache, feed, confirms);
+  bool patterns = false;  // WatchUse::kPatterns
+  MSGPACK_DEFINE_MAP(selector, follow, cache, feed, confirms, patterns);
 };
 
 // A member asks for the confirmation of `names`, or the reader of a watch has applied a mark.

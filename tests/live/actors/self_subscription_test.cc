@@ -1,9 +1,12 @@
 // An actor that subscribes itself, as grid/docs/topics.md shows it.
 #include <gtest/gtest.h>
 
+#include <boost/asio/post.hpp>
 #include <boost/asio/use_future.hpp>
+#include <future>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "grid/actor/publisher.h"
@@ -37,6 +40,31 @@ class User final : public grid::Actor {
   std::vector<std::string> lines_;
 };
 // [topic-chat-user]
+
+TEST(NodeSubscription, TokenFormWorksOnAnActorThreadAndPassesTheTopic) {
+  std::promise<absl::Status> subscribed;
+  std::vector<std::string> topics;
+  Node node({.local = "http://127.0.0.1:" + std::to_string(live::FreePort()),
+             .manager = {.log = NullLog()}});
+  const auto hear = [&](const std::string&, std::string_view topic) -> asio::awaitable<void> {
+    const auto executor = co_await asio::this_coro::executor;
+    co_await asio::post(executor, asio::use_awaitable);
+    topics.emplace_back(topic);
+  };
+  EXPECT_TRUE(absl::IsFailedPrecondition(
+      node.Subscribe("a/*", kLine, hear, asio::use_future).get().status()));
+  ASSERT_EQ(node.Start(), absl::OkStatus());
+  const auto join = [&](const std::string& filter) {
+    node.Subscribe(filter, kLine, hear,
+                   [&](const auto& handle) { subscribed.set_value(handle.status()); });
+  };
+  ASSERT_TRUE(node.Subscribe("joins", kLine, join).ok());
+  EXPECT_EQ(node.Topic("joins").SendBlocking(kLine, "devices/*/temp"), absl::OkStatus());
+  EXPECT_EQ(subscribed.get_future().get(), absl::OkStatus());
+  for (const char* topic : {"devices/7/door", "devices/7/temp", "devices"})
+    EXPECT_EQ(node.Topic(topic).SendBlocking(kLine, "20"), absl::OkStatus());
+  EXPECT_EQ(topics, std::vector<std::string>{"devices/7/temp"});
+}
 
 TEST(SelfSubscription, LastsUntilTheActorUnsubscribesOrStops) {
   Node node({.local = "http://127.0.0.1:" + std::to_string(live::FreePort()),

@@ -180,6 +180,16 @@ TEST_F(ActorsProgramsTest, WhatIsPublishedIsHeard) {
   EXPECT_TRUE(Eventually({"pub", "demo/news", "anybody"}, "0 reached"));
 }
 
+TEST_F(ActorsProgramsTest, SubTakesAPatternAndPrintsTheTopic) {
+  WaitForMembers();
+  Process heard({kGridctl, "sub", "devices/*/temp", "--count", "1", "--json", "--remote", east_});
+  ASSERT_TRUE(Eventually({"names", "grid-patterns"}, "/heard-"));
+  EXPECT_EQ(Gridctl({"pub", "devices/7/door", "1"}).out, "0 reached\n");
+  EXPECT_EQ(Gridctl({"pub", "devices/7/temp", "20"}).out, "1 reached\n");
+  EXPECT_EQ(heard.Wait(kLimit), 0) << heard.err();
+  EXPECT_THAT(heard.out(), HasSubstr(R"("topic":"devices/7/temp")"));
+}
+
 TEST(GridctlPubTest, StartsDeclaredSubscribers) {
   static constexpr MessageType<int> kAudited{"shop.order"};
   std::atomic<int> total = 0;

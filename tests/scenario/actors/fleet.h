@@ -18,6 +18,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/subscriber.h"
+#include "grid/authorization.h"
 #include "tests/scenario/checked_simulation.h"
 
 namespace grid::fleet {
@@ -62,6 +63,7 @@ class Fleet {
     uint64_t seed = 1;
     testing::MemoryNetworkOptions network = {};
     NodeOptions node = {};
+    std::string rules = {};  // access rules
   };
   static testing::MemoryNetworkOptions WithRoundTrip(Duration time) {
     return {.min_latency = time / 2, .max_latency = time / 2};
@@ -164,11 +166,14 @@ class Fleet {
   class Device final : public Actor {
    public:
     Device(Fleet& fleet, Listener& listener) {
-      On(kLine, [&](const std::string& text, ActorContext&) -> asio::awaitable<absl::Status> {
-        listener.lines.push_back(std::stoul(text));
-        if (listener.work > Duration(0)) co_await fleet.simulation.cluster().Sleep(listener.work);
-        co_return absl::OkStatus();
-      });
+      On(kLine,
+         [&](const std::string& text, ActorContext& context) -> asio::awaitable<absl::Status> {
+           listener.lines.push_back(std::stoul(text));
+           EXPECT_EQ(context.sender().topic(), fleet.lines[listener.lines.back()].topic);
+           if (listener.work > Duration(0))
+             co_await fleet.simulation.cluster().Sleep(listener.work);
+           co_return absl::OkStatus();
+         });
       On(kJoin,
          [](const std::vector<std::string>& filters,
             ActorContext& context) -> asio::awaitable<absl::Status> {
@@ -186,6 +191,9 @@ class Fleet {
 
   static testing::SimulationOptions SimulationOf(Options options) {
     options.node.voters = {"node0:9000", "node1:9000", "node2:9000"};
+    if (!options.rules.empty())
+      options.node.manager.server_interceptors = {
+          MakeAuthorizer(ParseAccessRules("rules", options.rules).value()).value()};
     return {.nodes = 6,
             .seed = options.seed,
             .network = options.network,

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/str_split.h"
 #include "tests/sanitized.h"
 #include "tests/scenario/actors/fleet.h"
 #include "tests/scenario/run_seeds.h"
@@ -15,9 +16,18 @@
 namespace grid::fleet {
 namespace {
 
-// A publication also reaches the topics below its path.
+// A publication also reaches the literal topics below its path.
 bool Reaches(const std::string& topic, const std::string& filter) {
-  return filter == topic || filter.starts_with(topic + "/");
+  if (filter.find('*') == std::string::npos)
+    return filter == topic || filter.starts_with(topic + "/");
+  std::vector<std::string> segments = absl::StrSplit(topic, '/'),
+                           wanted = absl::StrSplit(filter, '/');
+  if (wanted.back() == "**") {
+    wanted.pop_back();
+    segments.resize(std::min(segments.size(), wanted.size()));
+  }
+  return std::ranges::equal(wanted, segments,
+                            [](const auto& a, const auto& b) { return a == "*" || a == b; });
 }
 
 class ModelRun : public Fleet {
@@ -25,7 +35,8 @@ class ModelRun : public Fleet {
   explicit ModelRun(uint64_t seed)
       : Fleet(OptionsOf(seed)),
         round_trip_(2 * OptionsOf(seed).network.max_latency),
-        fault_(static_cast<Fault>(seed % 5)) {}
+        fault_(static_cast<Fault>(seed % 5)),
+        has_rules_(seed % 2 == 0) {}
 
   void Go() {
     leader_ = simulation.Leaders().at(0);
@@ -63,6 +74,11 @@ class ModelRun : public Fleet {
     options.network.max_latency = milliseconds(std::vector{1, 10, 50}[random.Below(3)]);
     // With fewer handles than topics, the nodes use feeds.
     options.node.actor_limits.max_handles = std::vector<size_t>{0, 4, 1'000}[random.Below(3)];
+    if (seed % 2 == 0) {
+      options.rules = "allow member *\nallow client discover\ndeny client publish devices/vault\n";
+      for (const char* path : {"devices", "chat", "news"})
+        absl::StrAppend(&options.rules, "allow client publish ", path, "\n");
+    }
     return options;
   }
 
@@ -120,10 +136,15 @@ class ModelRun : public Fleet {
 
   void Join(int node) {
     const std::string topic = AnyOf(topics_);
+    std::vector<std::string> filters = {topic, topic};
+    for (const char* pattern :
+         {"devices/*/temp", "devices/**", "devices/2/**", "devices/*", "chat/*/*", "news/**"}) {
+      if (Reaches(topic, pattern)) filters.emplace_back(pattern);
+    }
     const auto publish = [this, topic] {
       for (const int publisher : Nodes()) Publish(topic, publisher);
     };
-    Subscribe({.filters = {topic},
+    Subscribe({.filters = {AnyOf(filters)},
                .node = node,
                .form = AnyOf<Form>({Form::kBlocking, Form::kToken, Form::kActor}),
                .work = milliseconds(AnyOf<int>({0, 0, 5})),
@@ -145,8 +166,13 @@ class ModelRun : public Fleet {
     return stop_begun_ != kNever && listener.node == kOtherHost && listener.begun < stop_begun_;
   }
 
+  bool IsDenied(const Line& line) const {
+    return has_rules_ && line.node == kClient && line.topic.starts_with("devices/vault");
+  }
+
   bool IsPromised(const Line& line, const Listener& listener) const {
-    if (line.begun < listener.confirmed || listener.left < line.completed) return false;
+    if (IsDenied(line) || line.begun < listener.confirmed || listener.left < line.completed)
+      return false;
     if (WasStopped(listener))
       return (line.node == kOtherHost ? line.begun : line.completed) < stop_begun_;
     const bool lacks_leader = fault_ == Fault::kClientLosesTheLeader && line.node == kClient;
@@ -156,7 +182,8 @@ class ModelRun : public Fleet {
   void Check(const Line& line) {
     SCOPED_TRACE(
         absl::StrCat("a line of node ", line.node, " to ", line.topic, " at ", line.begun));
-    EXPECT_EQ(line.status, absl::OkStatus());
+    EXPECT_TRUE(line.status.ok() || (IsDenied(line) && absl::IsPermissionDenied(line.status)))
+        << line.status;
     EXPECT_LT(line.took, seconds(4) + 40 * round_trip_);
   }
 
@@ -174,6 +201,7 @@ class ModelRun : public Fleet {
     for (const size_t number : listener.lines) {
       const Line& line = lines[number];
       EXPECT_TRUE(Reaches(line.topic, listener.filters[0])) << line.topic;
+      EXPECT_FALSE(IsDenied(line));
       EXPECT_GT(line.completed, listener.begun);
       EXPECT_LE(std::exchange(next[{line.node, line.topic}], number + 1), number)
           << "late or twice";
@@ -192,6 +220,7 @@ class ModelRun : public Fleet {
       "devices/vault/temp", "chat/a/1",       "chat/b/1",       "news"};
   const Duration round_trip_;
   const Fault fault_;
+  const bool has_rules_;
   int leader_ = 0, away_ = -1;
   uint64_t fault_begun_ = kNever, fault_ended_ = kNever, stop_begun_ = kNever;
 };

@@ -20,7 +20,8 @@ TEST(FrameInterceptorTest, AnAcknowledgementMayCrossTheRemovalOfItsSlot) {
   };
   FrameInterceptor interceptor(
       {std::make_shared<InterceptorChain>(std::vector{observe}, InterceptorChain::Audit{}),
-       std::make_shared<Caller>()});
+       std::make_shared<Caller>()},
+      "r/t");
   TopicHeader header;
   header.added = {{1, "r/topic/a"}, {2, "r/topic/b"}};
   header.to = {1, 2};

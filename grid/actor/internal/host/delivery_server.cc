@@ -11,6 +11,7 @@
 #include "grid/actor/internal/host/reply_to.h"
 #include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/internal/send/delivery_order.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/base/timeouts.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/interceptor_chain.h"
@@ -34,6 +35,7 @@ std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
                   .priority = context.priority(),
                   .for_all = arrived.header.for_all && arrived.publication.has_value(),
                   .excess_us = context.excess_us()};
+    if (arrived.publication.has_value()) sender.set_topic(arrived.header.topic);
     if (!context.meta().empty()) {
       sender.meta = std::make_shared<const KeptCallMeta>(context.meta());
     }
@@ -85,12 +87,13 @@ Buffer Encoded(LetterOutcome&& outcome, const RequestContext& context) {
                                  const LocalDelivery& to, Letter& letter) {
   const std::shared_ptr<const Sender> sender = letter.sender;
   const CallMeta meta = sender->meta != nullptr ? sender->meta->view() : CallMeta();
+  std::string literal;
   InterceptedCall call(
       sender->process,
       {.kind = CallRoute::Kind::kActorMessage,
        .handler = handler,
        .action = sender->publication.has_value() ? CallAction::kPublish : CallAction::kSend,
-       .target = to.name,
+       .target = InterceptedName(to.name, sender->topic(), literal),
        .message_type = letter.type()},
       meta);
   absl::StatusOr<OutcomeReport> report = chain.Run(call);

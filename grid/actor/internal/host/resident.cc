@@ -2,6 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/base/if_alive.h"
 
 namespace grid::internal {
@@ -104,6 +105,7 @@ void Resident::StartUpdate(Attributes attributes, std::chrono::milliseconds time
   {
     std::lock_guard lock(mutex_);
     if (registration_) {
+      attributes = WithFilter(std::move(attributes), PatternOf(entry_));
       entry_.attributes = attributes;
       registration_.Update(std::move(attributes), timeout, std::move(completion));
       return;

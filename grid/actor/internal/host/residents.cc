@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_options.h"
 #include "grid/actor/internal/rejections.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/target.h"
 #include "grid/base/abseil_compat.h"
 #include "grid/base/if_alive.h"
@@ -91,8 +92,9 @@ void Residents::DeliverEarly(const Name& name) {
 }
 
 void Residents::Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox> box,
-                    const std::vector<std::string>& trusted_callers) {
+                    const std::vector<std::string>& trusted_callers, std::string_view pattern) {
   Slot slot{.epoch = epoch, .box = std::move(box), .trusted = TrustedCallers(trusted_callers)};
+  if (IsNameOfPattern(name.text())) slot.pattern = std::make_unique<std::string>(pattern);
   Shard& shard = ShardOf(HashOf(name.text()));
   {
     std::lock_guard lock(shard.mutex);
@@ -136,6 +138,8 @@ void Residents::Remove(const Name& name, uint64_t epoch) {
 }
 
 bool Residents::Trusts(const Slot& slot, const Sender& sender) const {
+  // Check the topic, because the access rules have judged it in place of the name.
+  if (slot.pattern != nullptr && !PatternMatches(*slot.pattern, sender.topic())) return false;
   const Caller& process = sender.process;
   return slot.trusted.Has(process) || (process.host == self_ && !process.is_client);
 }
@@ -165,7 +169,8 @@ std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch
   }
   const Slot* const slot = SlotIn(shard, key, hash, epoch);
   if (slot == nullptr || !(admitted || slot->box->retiring())) return nullptr;
-  return sender == nullptr || Trusts(*slot, *sender) ? slot->box : nullptr;
+  return (sender == nullptr ? slot->pattern == nullptr : Trusts(*slot, *sender)) ? slot->box
+                                                                                 : nullptr;
 }
 
 bool Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
@@ -324,9 +329,11 @@ void Residents::RefuseMissing(const LocalDelivery& to, Letter& letter) {
 
 void Residents::RefuseUntrusted(const LocalDelivery& to, Letter& letter) {
   untrusted_.fetch_add(1, std::memory_order_relaxed);
-  letter.reply.Refuse(absl::PermissionDeniedError(
-      absl::StrCat(letter.sender->process.host, " is not a trusted caller of ",
-                   std::string(to.name), " (attribute ", kTrustedCallers, ")")));
+  letter.reply.Refuse(absl::PermissionDeniedError(absl::StrCat(
+      letter.sender->process.host, " is not a trusted caller of ", std::string(to.name),
+      " (attribute ", kTrustedCallers, ")",
+      IsNameOfPattern(to.name) ? ", or the message is no publication that matches its pattern"
+                               : "")));
 }
 
 bool Residents::IsFirst(const LocalDelivery& to, Letter& letter) {

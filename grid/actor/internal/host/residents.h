@@ -64,9 +64,10 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   void BeginClaim(const Name& name);
   void EndClaim(const Name& name);
 
-  // If the target is here already, only its box is replaced.
+  // If the target is here already, only its box is replaced. A name below kPatternsPath takes only the
+  // publications that match `pattern`.
   void Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox> box,
-           const std::vector<std::string>& trusted_callers);
+           const std::vector<std::string>& trusted_callers, std::string_view pattern = {});
   // Later letters get NoSuchTargetError. No effect when the target is not there.
   void Remove(const Name& name, uint64_t epoch);
   // The member stops, so publishers must not take a missing subscriber for unsubscribed.
@@ -121,6 +122,7 @@ class Residents final : public std::enable_shared_from_this<Residents> {
     uint64_t refused_early = 0;    // the last such LocalDelivery::local_order
     bool checking = false;         // an alarm will call RefuseOverdue
     uint64_t first_epoch = epoch;  // of this box, which registers again after a lost lease
+    std::unique_ptr<const std::string> pattern = {};
   };
   using Slots = absl::InlinedVector<Slot, 1>;
   // What has become of a letter that others may be waiting for.

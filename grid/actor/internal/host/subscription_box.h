@@ -10,20 +10,12 @@
 #include <optional>
 #include <string>
 
-#include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/resident_box.h"
 #include "grid/actor/internal/send/delivery_order.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/loop/waiting_list.h"
 
 namespace grid::internal {
-
-// Each subscription has a name of its own, so that a report tells them apart.
-inline absl::StatusOr<Name> SubscriberName(std::string_view topic, uint64_t unique) {
-  const absl::StatusOr<Path> path = Path::Parse(topic);
-  if (!path.ok()) return path.status();
-  return Name::Parse(absl::StrCat(path->text(), path->size() == 1 ? "/subscribers/" : "/",
-                                  absl::Hex(unique, absl::kZeroPad16)));
-}
 
 class SubscriptionBox final : public ResidentBox {
  public:
@@ -59,6 +51,7 @@ class SubscriptionBox final : public ResidentBox {
   void SetOlderSender() override { older_sender_ = true; }
 
   bool Put(Letter&& letter) override {
+    letter.by_pattern = IsNameOfPattern(name().text());
     if (const auto actor = Receiver()) return actor->Put(std::move(letter));
     if (ending_ == Ending::kOnPurpose) {
       RefuseClosed(letter);

@@ -250,6 +250,7 @@ class IsolatedMain {
                .meta = MetaOf(frame),
                .excess_us = frame.excess_us});
     if (!frame.actor.empty()) sender->actor = *Name::Parse(frame.actor);
+    sender->set_topic(frame.topic);
     ReplyToken reply = ReplyTo([this, letter](LetterOutcome outcome) {
       letter->SetAnswered();
       PostTo(io_, [this, id = letter->id(), outcome = std::move(outcome)] { Answer(id, outcome); });

@@ -5,6 +5,7 @@
 #include <iterator>
 
 #include "grid/actor/actor_options.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/routing/rendezvous.h"
 
 namespace grid::internal {
@@ -58,6 +59,7 @@ Candidate::Candidate(const Entry& entry, std::string_view self)
       single_use(entry.attributes.contains(kSingleUseName)),
       follows_actor(entry.attributes.contains(kFollowsActor)),
       mailbox(MailboxOf(entry)),
+      pattern(PatternOf(entry).empty() ? nullptr : std::make_unique<std::string>(PatternOf(entry))),
       draining(Drains(entry, self)) {
   if (exclusive) return;
   const auto marker = entry.attributes.find(kSubscribedActor);
@@ -81,6 +83,8 @@ Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
   CandidatePtr& candidate = all_[Key(entry.name, entry.epoch)];
   if (candidate == nullptr) {
     candidate = std::make_shared<Candidate>(entry, self_);
+    if (candidate->pattern != nullptr)
+      by_pattern_[*candidate->pattern].emplace(entry.name, entry.epoch);
     ++version_;
   }
   const bool drains = Drains(entry, self_);
@@ -96,11 +100,25 @@ void LoadBalancer::Adopt(CandidatePtr candidate) {
 }
 
 void LoadBalancer::Remove(const Name& name, uint64_t epoch) {
-  version_ += all_.erase(Key(name, epoch));
+  const auto removed = all_.extract(Key(name, epoch));
+  if (removed.empty()) return;
+  RemovePattern(*removed.mapped());
+  ++version_;
 }
 
 void LoadBalancer::RemoveIf(absl::FunctionRef<bool(const Candidate&)> condition) {
-  version_ += std::erase_if(all_, [&](const auto& entry) { return condition(*entry.second); });
+  version_ += std::erase_if(all_, [&](const auto& entry) {
+    const bool removed = condition(*entry.second);
+    if (removed) RemovePattern(*entry.second);
+    return removed;
+  });
+}
+
+void LoadBalancer::RemovePattern(const Candidate& candidate) {
+  if (candidate.pattern == nullptr) return;
+  std::set<Key>& keys = by_pattern_[*candidate.pattern];
+  keys.erase({candidate.target.name, candidate.target.epoch});
+  if (keys.empty()) by_pattern_.erase(*candidate.pattern);
 }
 
 void LoadBalancer::Leave(Candidate& candidate) {
@@ -229,6 +247,17 @@ std::vector<CandidatePtr> LoadBalancer::Moving() const {
       moving.push_back(at->second);
   }
   return moving;
+}
+
+void LoadBalancer::Match(std::string_view topic, PatternMatch& match) const {
+  ForEachMatch(by_pattern_, topic, [&](const std::set<Key>& keys) {
+    for (const Key& key : keys) {
+      const auto at = all_.find(key);
+      if (IsReplaced(at)) continue;
+      if (Preferred(*at->second)) match.selected.push_back(at->second);
+      if (at->second->follows_actor && at->second->closed) match.moving.push_back(at->second);
+    }
+  });
 }
 
 std::set<Name> LoadBalancer::Subscribed() const {

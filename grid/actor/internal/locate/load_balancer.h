@@ -64,6 +64,7 @@ struct Candidate : Destination {
   const bool single_use;     // see kSingleUseName
   const bool follows_actor;  // see kFollowsActor
   const uint64_t mailbox;    // identifies it within its member; an actor's subscriptions share it
+  const std::unique_ptr<const std::string> pattern;  // null: it is no subscription to a pattern
   std::atomic<bool> draining{false};
   bool closed = false;
   bool disconnected = false;             // see LoadBalancer::Lost
@@ -83,6 +84,11 @@ using CandidatePtr = std::shared_ptr<Candidate>;
 
 // The first `segments` of the name, which say its group; 0: all of them.
 std::string_view GroupOf(const Name& name, size_t segments);
+
+struct PatternMatch {
+  std::vector<CandidatePtr> selected, moving;
+  friend bool operator==(const PatternMatch&, const PatternMatch&) = default;
+};
 
 class LoadBalancer {
  public:
@@ -132,6 +138,8 @@ class LoadBalancer {
   std::set<Name> Subscribed() const;
   // The actors' own subscriptions that are closed, and have no successor yet.
   std::vector<CandidatePtr> Moving() const;
+  // Adds the patterns that match `topic`, as Select and Moving would.
+  void Match(std::string_view topic, PatternMatch& match) const;
   size_t size() const { return all_.size(); }
   // Grows with each change.
   uint64_t version() const { return version_; }
@@ -146,6 +154,7 @@ class LoadBalancer {
   }
   // Whether it is an actor's own subscription, and the actor has subscribed again since.
   bool IsReplaced(std::map<Key, CandidatePtr>::const_iterator at) const;
+  void RemovePattern(const Candidate& candidate);
   void Rebuild();
   const std::map<std::string, Candidates, std::less<>>& Groups();
 
@@ -155,6 +164,7 @@ class LoadBalancer {
   const bool takes_draining_;
 
   std::map<Key, CandidatePtr> all_;
+  std::map<std::string, std::set<Key>> by_pattern_;
   uint64_t version_ = 1;
   // The rest is made from all_ when it is needed.
   uint64_t built_ = 0;            // the version that it is of

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "grid/actor/internal/locate/location_table.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/letter.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/invariant.h"
@@ -264,7 +265,7 @@ void Location::StartWatch(bool again) {
 
 void Location::DropWatcher() {
   Details& d = *details_;
-  if (d.watcher.has_value()) --table_->counters()[&ActorStats::watches];
+  if (d.watcher.has_value() && !of_patterns_) --table_->counters()[&ActorStats::watches];
   d.watcher.reset();
   d.source = Source::kLookups;
 }
@@ -384,7 +385,8 @@ void Location::Forget(const Entry& entry) {
 
 bool Location::JoinFeed(bool denied) {
   Details& d = *details_;
-  if (!d.fed() && table_->feeds().Serve(d.selector, denied)) d.source = Source::kFeedAfterGap;
+  if (!d.fed() && !of_patterns_ && table_->feeds().Serve(d.selector, denied))
+    d.source = Source::kFeedAfterGap;
   return d.fed();
 }
 
@@ -481,6 +483,17 @@ std::set<Name> Location::Subscribed() {
   return details().targets.Subscribed();
 }
 
+PatternMatch Location::Match(std::string_view topic) {
+  PatternMatch match;
+  std::lock_guard lock(mutex_);
+  details_->targets.Match(topic, match);
+  for (const auto& [key, missing] : details_->missing) {
+    if (missing.listed != nullptr && PatternMatches(*missing.listed->pattern, topic))
+      match.moving.push_back(missing.listed);
+  }
+  return match;
+}
+
 CandidatePtr Location::Find(const Target& target) {
   std::lock_guard lock(mutex_);
   return details().targets.Find(target.name, target.epoch);
@@ -540,7 +553,7 @@ void Location::RemoveMissing(const Candidate& candidate, TargetFate fate) {
     d.has_all &= d.fed() && !CanRefresh() && candidate.single_use;
     return;
   }
-  if (fate == TargetFate::kRegisteredAgain && d.targets.Holders(key.first).empty())
+  if (fate == TargetFate::kRegisteredAgain && !of_patterns_ && d.targets.Holders(key.first).empty())
     d.has_all = false;
   if (d.missing.emplace(key, missing).second)
     table_->missing().LookUp(weak_from_this(), candidate.target);

@@ -21,6 +21,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -87,6 +88,8 @@ class Location : public std::enable_shared_from_this<Location> {
                        std::span<const CandidatePtr> tried);
   std::vector<CandidatePtr> Holders(const Name& name);
   std::set<Name> Subscribed();
+  // For LocationTable::Patterns.
+  PatternMatch Match(std::string_view topic);
   // Null if the target is not known.
   CandidatePtr Find(const Target& target);
   // Guard Candidate::box.
@@ -165,6 +168,7 @@ class Location : public std::enable_shared_from_this<Location> {
   std::atomic<bool> outdated_{false};  // it has known all targets, but its feed has had a gap since
   std::atomic<bool> used_{true};       // since the table last looked
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
+  bool of_patterns_ = false;  // it is LocationTable::Patterns; constant after its creation
   // The exclusive holder, while nothing is wrong with it; and its address, for prefetching.
   CandidatePtr holder_ ABSL_GUARDED_BY(mutex_);
   std::atomic<const void*> holder_address_{nullptr};

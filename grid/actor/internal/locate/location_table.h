@@ -70,6 +70,8 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   absl::StatusOr<std::shared_ptr<Location>> Of(std::string_view name);
   // `selector` has been checked.
   std::shared_ptr<Location> Of(const Selector& selector);
+  // All subscriptions to patterns. The first call starts their watch, which lasts until Close.
+  std::shared_ptr<Location> Patterns();
 
   // This process holds `entry` from now on, so that its own next message finds it.
   void Learn(const Entry& entry);
@@ -158,6 +160,7 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   // Taken after the lock of a Location.
   std::mutex mutex_;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
+  LocationPtr patterns_ ABSL_GUARDED_BY(mutex_);
   // Selectors by their text, and watched names.
   std::map<std::string, LocationPtr> watchable_ ABSL_GUARDED_BY(mutex_);
   // The selectors among them, by their IndexKeys.

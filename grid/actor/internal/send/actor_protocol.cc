@@ -68,6 +68,11 @@ absl::Status ReadDelivery(BytesView payload, size_t max_targets, ArrivedDelivery
   if (header.published.empty()) return absl::OkStatus();
   absl::StatusOr<std::optional<Publication>> publication = PublicationFrom(header.published);
   if (!publication.ok()) return Wrong(publication.status().message());
+  // Skip the check of a topic that is part of the only target's name, because an invalid name finds no actor.
+  const bool in_name =
+      header.targets.size() == 1 && header.topic.data() == header.targets[0].name.data();
+  if (!header.topic.empty() && !in_name && !Path::Parse(header.topic).ok())
+    return Wrong("topic is no valid path");
   arrived.publication = *publication;
   return absl::OkStatus();
 }

@@ -46,10 +46,9 @@ uint8_t* WriteDetails(const EncodedMessage& message, uint8_t* out) {
   out = WriteUint(message.call, out);
   out = WriteUint(static_cast<uint64_t>(message.deduplicate.count()), out);
   out = WriteStr(FromOf(message), out);
-  const std::vector<uint64_t> published = WirePublication(message.publication);
-  out = WriteArrayHeader(published.size(), out);
-  for (const uint64_t number : published) out = WriteUint(number, out);
-  return out;
+  if (!message.publication.has_value()) return WriteFixArray(0, out);
+  out = WriteUint(message.publication->publisher, WriteFixArray(3, out));
+  return WriteUint(message.publication->sequence, WriteUint(message.publication->incarnation, out));
 }
 
 template <typename Number>
@@ -60,7 +59,7 @@ MsgpackError ReadNumber(MsgpackReader& in, Number& number) {
   return error;
 }
 
-MsgpackError ReadPublished(MsgpackReader& in, std::vector<uint64_t>& published) {
+MsgpackError ReadPublished(MsgpackReader& in, decltype(DeliverHeader::published)& published) {
   uint32_t count = 0;
   MsgpackError error = in.ReadArrayHeader(&count);
   if (count > kMostPublished) return MsgpackError::kTooMany;
@@ -68,6 +67,15 @@ MsgpackError ReadPublished(MsgpackReader& in, std::vector<uint64_t>& published) 
     error = ReadNumber(in, published.emplace_back());
   }
   return error;
+}
+
+MsgpackError ReadTopic(MsgpackReader& in, DeliverHeader& header) {
+  MsgpackReader number = in;
+  uint32_t length = 0;
+  if (header.targets.empty() || ReadNumber(number, length) != MsgpackError::kOk)
+    return in.ReadStr(&header.topic);
+  header.topic = header.targets[0].name.substr(0, length);
+  return in.Skip();
 }
 
 absl::Status FieldError(const char* field, MsgpackError error) {
@@ -159,6 +167,7 @@ bool ReadPlainCall(BytesView bytes, DeliverHeader& header) {
   if (next("order")) error = ReadOrder(in, header.order);
   if (next("follows_actors")) error = in.ReadBool(&header.follows_actors);
   if (next("for_all")) error = in.ReadBool(&header.for_all);
+  if (next("topic")) error = ReadTopic(in, header);
   while (next("what follows")) error = in.Skip();
   return error == MsgpackError::kOk ? absl::OkStatus() : FieldError(field, error);
 }
@@ -170,7 +179,7 @@ std::vector<uint64_t> WirePublication(const std::optional<Publication>& publicat
   return {publication->publisher, publication->incarnation, publication->sequence};
 }
 
-absl::StatusOr<std::optional<Publication>> PublicationFrom(const std::vector<uint64_t>& wire) {
+absl::StatusOr<std::optional<Publication>> PublicationFrom(absl::Span<const uint64_t> wire) {
   if (wire.empty()) return std::nullopt;
   if (wire.size() != 3) {
     return absl::InvalidArgumentError(
@@ -186,6 +195,7 @@ absl::StatusOr<std::optional<Publication>> PublicationFrom(const std::vector<uin
 size_t MostHeaderBytes(std::span<const Target> targets, const EncodedMessage& message) {
   size_t bytes = 2 + 2 * kMostArrayBytes + (5 + kMostPublished + kOrderFields) * kMostNumberBytes +
                  kMaxStrHeader + FromOf(message).size();
+  if (!message.topic.empty()) bytes += kMostNumberBytes + message.topic.size();
   for (const Target& target : targets) {
     bytes += 1 + kMaxStrHeader + target.name.text().size() + kMostNumberBytes;
   }
@@ -194,7 +204,8 @@ size_t MostHeaderBytes(std::span<const Target> targets, const EncodedMessage& me
 
 uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& message, uint8_t* out) {
   const DeliveryOrder& order = message.order;
-  const unsigned optional_fields = message.for_all          ? 3
+  const unsigned optional_fields = !message.topic.empty()   ? 4
+                                   : message.for_all        ? 3
                                    : message.follows_actors ? 2
                                    : order.number != 0      ? 1
                                                             : 0;
@@ -215,7 +226,10 @@ uint8_t* WriteHeader(std::span<const Target> targets, const EncodedMessage& mess
   out = WriteUint(order.lane, out);
   out = WriteBool(order.behind_large, out);
   if (optional_fields > 1) out = WriteBool(message.follows_actors, out);
-  return message.for_all ? WriteBool(true, out) : out;
+  if (optional_fields > 2) out = WriteBool(message.for_all, out);
+  if (optional_fields < 4) return out;
+  return targets[0].name.text().starts_with(message.topic) ? WriteUint(message.topic.size(), out)
+                                                           : WriteStr(message.topic, out);
 }
 
 absl::Status ReadHeader(BytesView bytes, size_t max_targets, DeliverHeader& header) {

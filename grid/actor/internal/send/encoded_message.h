@@ -63,6 +63,7 @@ struct EncodedMessage {
   std::shared_ptr<const MessageContext> meta = {};  // null: none
   std::optional<Publication> publication = {};      // if it is published
   bool for_all = false;                             // as in Sender
+  std::string_view topic = {};                      // as in Sender; the publisher's handle owns it
 
   // The rest is set by the RecipientsCore, when the operation begins.
 

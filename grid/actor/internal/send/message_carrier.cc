@@ -34,6 +34,7 @@ Letter LocalLetters::Make(const EncodedMessage& message) const {
                   .priority = message.priority(),
                   .for_all = message.for_all};
     if (message.from != nullptr) sender.actor = *message.from;
+    sender.set_topic(message.topic);
     letter.sender = std::make_shared<const Sender>(std::move(sender));
   }
   return letter;

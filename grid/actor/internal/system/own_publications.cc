@@ -1,29 +1,40 @@
 #include "grid/actor/internal/system/own_publications.h"
 
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "grid/actor/internal/host/subscription_box.h"
+#include "grid/actor/internal/topic_filter.h"
 
 namespace grid::internal {
 namespace {
 
+using LocalPatterns = std::multimap<std::string, std::shared_ptr<Resident>>;
+
 std::vector<std::shared_ptr<Resident>> LocalSubscribers(const SystemCore& system,
+                                                        const LocalPatterns& patterns,
                                                         const Selector& selector) {
   std::vector<std::shared_ptr<Resident>> found =
       system.All(selector.under().value_or(Path::Root()));
   std::erase_if(found, [&](const auto& resident) { return !selector.Matches(resident->entry()); });
+  if (selector.under().has_value() && selector.where().empty())
+    ForEachMatch(patterns, selector.under()->text(),
+                 [&](const auto& one) { found.push_back(one); });
   return found;
 }
 
 }  // namespace
 
 OwnPublications::OwnPublications(SystemCore& system) : env_(*system.env()) {
+  LocalPatterns patterns;
+  for (const auto& resident : system.All(*Path::Parse(kPatternsPath)))
+    patterns.emplace(PatternOf(resident->entry()), resident);
   for (const auto& publisher : env_.Publishers()) {
     std::optional<LocalBacklog> backlog = publisher->Backlog();
     if (!backlog.has_value()) continue;
     std::vector<Receivers::iterator> receivers;
-    for (const auto& resident : LocalSubscribers(system, backlog->selector)) {
+    for (const auto& resident : LocalSubscribers(system, patterns, backlog->selector)) {
       const std::shared_ptr<SubscriptionBox> subscription = SubscriptionOf(*resident);
       const auto actor = subscription != nullptr ? subscription->Receiver() : resident->box();
       if (actor == nullptr) continue;

@@ -8,6 +8,7 @@
 
 #include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/internal/send/forwarding.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/internal/topics/local_stream.h"
 #include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/actor/internal/topics/topic_server.h"
@@ -217,12 +218,13 @@ void Router::SendIntercepted(Peer& peer, const std::vector<Target>& targets,
   std::map<std::string, Batch> batches;
   const std::shared_ptr<const Caller> remote = peer.Remote();
   for (size_t i = 0; i < targets.size(); ++i) {
+    std::string literal;
     InterceptedCall call(
         *remote,
         {.kind = CallRoute::Kind::kActorMessage,
          .handler = targets.size() == 1 ? kActorDeliver : kActorDeliverMany,
          .action = message.publication.has_value() ? CallAction::kPublish : CallAction::kSend,
-         .target = targets[i].name.text(),
+         .target = InterceptedName(targets[i].name.text(), message.topic, literal),
          .message_type = message.type},
         MetaOf(message));
     absl::StatusOr<OutcomeReport> report = peer.interceptors()->Run(call);

@@ -55,10 +55,10 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
                    Completion<absl::StatusOr<Mailbox>> completion);
   // Starts the actor of Node::Subscribe under a name that is never used again, and then calls
   // Resident::AwaitPublishers.
-  void StartSubscriber(std::string_view topic, ActorFactory factory, bool spends_credit,
+  void StartSubscriber(std::string_view filter, ActorFactory factory, bool spends_credit,
                        Completion<absl::StatusOr<ActorHandle>> completion);
   // Holds the name of `box` until that has stopped.
-  void Subscribe(const std::shared_ptr<SubscriptionBox>& box,
+  void Subscribe(const std::shared_ptr<SubscriptionBox>& box, std::string_view filter,
                  const std::vector<std::string>& trusted_callers);
   Recipients To(Selector selector, Routing routing, const CallPolicy& policy,
                 std::optional<Name> from) const;

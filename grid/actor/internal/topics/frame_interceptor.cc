@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
@@ -49,7 +50,8 @@ size_t FrameInterceptor::Intercept(uint64_t slot, const std::vector<TopicMessage
   std::unique_lock lock(mutex_);
   auto found = slots_.find(slot);
   if (found == slots_.end() || !found->second.refusal.ok()) return 0;
-  const std::string name = found->second.name;
+  std::string literal;
+  const std::string name(InterceptedName(found->second.name, topic_, literal));
   const uint64_t first = found->second.sent;
   lock.unlock();
 

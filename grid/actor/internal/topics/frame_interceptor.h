@@ -12,6 +12,7 @@
 #include <map>
 #include <mutex>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -25,8 +26,8 @@ namespace grid::internal {
 
 class FrameInterceptor {
  public:
-  explicit FrameInterceptor(ClientInterception interception)
-      : interception_(std::move(interception)) {}
+  FrameInterceptor(ClientInterception interception, std::string_view topic)
+      : interception_(std::move(interception)), topic_(topic) {}
 
   // Returns the frame to write in place of `frame`.
   Buffer OnFrame(Buffer frame);
@@ -52,6 +53,7 @@ class FrameInterceptor {
   size_t Intercept(uint64_t slot, const std::vector<TopicMessage>& messages, TopicHeader& header);
 
   const ClientInterception interception_;
+  const std::string topic_;
   std::mutex mutex_;
   std::map<uint64_t, Slot> slots_ ABSL_GUARDED_BY(mutex_);
 };

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/invariant.h"
 #include "handlers/delivery.h"
@@ -91,7 +92,14 @@ std::shared_ptr<PublisherCore> PublisherCore::Make(std::shared_ptr<RecipientsCor
   core->carrier_ = core->env().carrier();
   core->env().closing().OnCancel(IfAlive(core.get(), &PublisherCore::Close), core.get());
   core->env().AddPublisher(core->incarnation_, core);
-  if (core->check_.ok() && core->to_->check().ok()) core->to_->outbox().TrackMissing();
+  if (!core->check_.ok() || !core->to_->check().ok()) return core;
+  core->to_->outbox().TrackMissing();
+  const Selector& selector = core->to_->selector();
+  if (selector.under().has_value()) core->topic_ = selector.under()->text();
+  std::string_view path = core->topic_;
+  if (!path.empty() && selector.where().empty() && TakeSegment(path) != kPatternsPath)
+    core->patterns_ = std::static_pointer_cast<Outbox>(core->env().locations().Patterns());
+  core->awaits_patterns_ = core->patterns_ != nullptr;
   return core;
 }
 
@@ -108,7 +116,7 @@ PublisherCore::~PublisherCore() {
   env().closing().Forget(this);
   env().RemovePublisher(incarnation_);
   if (alarm_.has_value()) env().alarms().Cancel(*alarm_);
-  if (listing_ != nullptr) to_->outbox().Withdraw(*listing_);
+  StopListing();
   for (const auto& [key, subscriber] : subscribers_) StopWaiting(*subscriber);
   for (const auto& [name, member] : members_) CloseStream(*member);
   for (auto& action : unlocked_) action();
@@ -303,6 +311,7 @@ void PublisherCore::Admit() {
     item.message.publication = {
         .publisher = id_, .incarnation = incarnation_, .sequence = ++sequence_};
     item.message.for_all = !grouped();
+    item.message.topic = topic_;
     item.message.deadline = Now() + to_->policy().deadline;
     unaddressed_.push_back(std::move(waiting_.front()));
   }
@@ -313,7 +322,8 @@ void PublisherCore::Admit() {
 void PublisherCore::Address() {
   if (unaddressed_.empty()) return;
   if (listing_ == nullptr && to_->IsListed()) listed_through_ = sequence_;
-  for (; !unaddressed_.empty(); unaddressed_.pop_front()) {
+  awaits_patterns_ = awaits_patterns_ && !patterns_->HasAll();
+  for (; !unaddressed_.empty() && !awaits_patterns_; unaddressed_.pop_front()) {
     if (unaddressed_.front()->message.publication->sequence > listed_through_) break;
     if (!UpdateAudience()) {
       listed_through_ = 0;
@@ -325,14 +335,34 @@ void PublisherCore::Address() {
   WakeAt(unaddressed_.front()->message.deadline);
   // Start the watch beside the lookup, because the rest of a burst would wait for a second lookup.
   if (unaddressed_.size() > 1) to_->outbox().Follow();
-  if (listing_ == nullptr) {
+  if (listing_ != nullptr) return;
+  if (unaddressed_.front()->message.publication->sequence > listed_through_) {
+    listing_at_ = &to_->outbox();
     listing_ = to_->WhenListed(IfAlive(this, &PublisherCore::OnListed, sequence_));
+  } else {
+    listing_at_ = patterns_.get();
+    listing_ =
+        patterns_->WhenListed(to_->policy(), /*look_up=*/false, kPatternsPath,
+                              IfAlive(this, &PublisherCore::OnPatternsListed, listed_through_));
   }
+}
+
+void PublisherCore::StopListing() {
+  if (listing_ != nullptr) listing_at_->Withdraw(*std::exchange(listing_, nullptr));
+}
+
+void PublisherCore::OnPatternsListed(uint64_t through, const absl::Status& listed) {
+  // Go on without patterns if this node may read only its topics. The watch logs that refusal.
+  if (!listed.ok() && !absl::IsPermissionDenied(listed)) return OnListed(through, listed);
+  Lock lock(mutex_);
+  StopListing();
+  awaits_patterns_ = false;
+  Pump(lock);
 }
 
 void PublisherCore::OnListed(uint64_t through, const absl::Status& listed) {
   Lock lock(mutex_);
-  if (listing_ != nullptr) to_->outbox().Withdraw(*std::exchange(listing_, nullptr));
+  StopListing();
   if (listed.ok()) {
     to_->SetListed();
     listed_through_ = std::max(listed_through_, through);
@@ -345,7 +375,20 @@ void PublisherCore::OnListed(uint64_t through, const absl::Status& listed) {
   Pump(lock);
 }
 
+void PublisherCore::UpdateMatches() {
+  patterns_version_ = patterns_->version();
+  PatternMatch matches = patterns_->Match(topic_);
+  const auto excepted = [this](const CandidatePtr& one) {
+    return to_->selector().except().contains(one->target.name);
+  };
+  std::erase_if(matches.selected, excepted);
+  std::erase_if(matches.moving, excepted);
+  if (matches != matches_) audience_ = nullptr;
+  matches_ = std::move(matches);
+}
+
 bool PublisherCore::UpdateAudience() {
+  if (patterns_ != nullptr && patterns_version_ != patterns_->version()) UpdateMatches();
   const uint64_t version = to_->outbox().version();
   const bool changed = audience_version_ != version || !audience_;
   if (!changed && to_->routing().mode() == Routing::Mode::kAll) return true;
@@ -355,6 +398,8 @@ bool PublisherCore::UpdateAudience() {
   audience_version_ = version;
   if (changed) UpdateDeclared();
   for (const auto& [name, target] : declared_) selected->push_back(target);
+  selected->insert(selected->end(), matches_.selected.begin(), matches_.selected.end());
+  if (changed) moving.insert(moving.end(), matches_.moving.begin(), matches_.moving.end());
   audience_ = std::make_shared<const std::vector<CandidatePtr>>(*std::move(selected));
   addressed_.clear();
   if (changed) {
@@ -385,7 +430,8 @@ void PublisherCore::UpdateVanished() {
   const size_t segments = selector.under().has_value() ? selector.under()->size() + 1 : 0;
   std::set<std::string> served;  // groups that get a copy of each message
   for (const SubscriberPtr& subscriber : addressed_) {
-    if (grouped()) served.emplace(GroupOf(subscriber->target->target.name, segments));
+    if (InGroup(*subscriber->target))
+      served.emplace(GroupOf(subscriber->target->target.name, segments));
     subscriber->expected = true;
     subscriber->overtaken = false;
     ReleaseSuccessor(*subscriber);  // it is listed again, so both get their own copies
@@ -407,11 +453,12 @@ void PublisherCore::UpdateVanished() {
                            selector.where().empty() &&
                            !(subscriber->target->single_use && subscriber->target->draining) &&
                            vanished_.size() < env().limits().max_targets &&
-                           (!grouped() || subscriber->by_name != nullptr ||
+                           (!InGroup(*subscriber->target) || subscriber->by_name != nullptr ||
                             served.emplace(GroupOf(key.first, segments)).second);
     // A group's expected subscriber stays until the audience has another one. The watch may already
     // know that one, but the next publication would then go to neither.
-    if (subscriber->expected ? !grouped() : HasKept(*subscriber)) HandOver(subscriber);
+    if (subscriber->expected ? !InGroup(*subscriber->target) : HasKept(*subscriber))
+      HandOver(subscriber);
     if (subscriber->expected) vanished_.push_back(subscriber);
   }
 }
@@ -601,7 +648,7 @@ void PublisherCore::Settle(Pending pending, const CandidatePtr& target,
   if (pending.kept && (target == nullptr || !status.ok())) {
     stats_.missed += !status.ok();
     if (!pending.reported) {
-      pending.promised = grouped() && target != nullptr && !target->follows_actor;
+      pending.promised = target != nullptr && InGroup(*target) && !target->follows_actor;
       Report(pending, nullptr, absl::OkStatus());
     }
   } else if (!pending.reported) {
@@ -720,9 +767,7 @@ void PublisherCore::OnAlarm() {
            NotSent(absl::DeadlineExceededError(
                "the deadline has passed before the directory could list all subscribers")));
   }
-  if (unaddressed_.empty() && listing_ != nullptr) {
-    to_->outbox().Withdraw(*std::exchange(listing_, nullptr));
-  }
+  if (unaddressed_.empty()) StopListing();
   // Waiting messages must notice that markers come and go, even without a further publication.
   const auto waits_by_name = [](const auto& entry) {
     return entry.second->by_name != nullptr && entry.second->awaited > 0;
@@ -751,7 +796,7 @@ void PublisherCore::Close() {
     }
   }
   for (const auto& [key, subscriber] : subscribers_) StopWaiting(*subscriber);
-  if (listing_ != nullptr) to_->outbox().Withdraw(*std::exchange(listing_, nullptr));
+  StopListing();
   for (const ItemPtr& item : std::exchange(unaddressed_, {})) Refuse(item, NotSent(why));
   for (const ItemPtr& item : std::exchange(waiting_, {})) {
     item->refused = StoppedSystem();
@@ -786,9 +831,16 @@ void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
   }
   auto those = RecipientsCore::Make(env().shared_from_this(), Selector::Of(names), Routing::All(),
                                     to_->policy(), to_->from());
-  if (!those->check().ok()) those = to_;  // too many names for a selector
+  if (!those->check().ok()) {
+    // Use the whole topic, because a selector takes fewer names. Its list lacks the patterns.
+    those = to_;
+    for (const PublishReport::Failure& failure : report.failed) {
+      if (IsNameOfPattern(failure.target.name.text())) declared.push_back(failure.target);
+    }
+  }
   message.publication = report.publication;
   message.for_all = !grouped();
+  message.topic = topic_;
   report.failed.clear();
   // Subscribers that were reached stay in the report, and those that have gone are left out.
   auto update = [self = shared_from_this(), report = std::move(report)](

@@ -13,6 +13,8 @@
 // An actor of Kind::subscriptions has such a queue too, under a target without member and epoch. Its
 // messages go one at a time by name, so its own Outbox starts it, waits and retries.
 //
+// The patterns that match the topic join its audience. Their Outbox is the node's list of all patterns.
+//
 // Any thread. All state has one lock. The thread that changes it then runs Pump, which does
 // everything that must not happen under that lock, unless another thread is doing so.
 #ifndef GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLISHER_CORE_H_
@@ -27,6 +29,7 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -187,7 +190,12 @@ class PublisherCore final : public StoppingPublisher,
   // Whether publications and stops wait for the return of this vanished subscriber, for its group's
   // sake. They do not for an actor's own subscription, which may have ended on purpose.
   bool GroupWaitsFor(const Subscriber& subscriber) const {
-    return grouped() && !subscriber.target->follows_actor;
+    return InGroup(*subscriber.target) && !subscriber.target->follows_actor;
+  }
+  bool InGroup(const Candidate& target) const { return grouped() && target.pattern == nullptr; }
+  Outbox& OutboxOf(const Subscriber& subscriber) const {
+    return subscriber.target->pattern != nullptr && patterns_ != nullptr ? *patterns_
+                                                                         : to_->outbox();
   }
   // The time, read once for each round of Pump.
   TimePoint Now();
@@ -202,7 +210,8 @@ class PublisherCore final : public StoppingPublisher,
     return {.type = message->type,
             .same = message,
             .publication = message->publication,
-            .for_all = message->for_all};
+            .for_all = message->for_all,
+            .topic = message->topic};
   }
 
   // --- Publications (publisher_core.cc). Functions that take no Lock need it held. ---
@@ -216,6 +225,10 @@ class PublisherCore final : public StoppingPublisher,
   void Admit();
   void Address();
   void OnListed(uint64_t through, const absl::Status& listed);
+  void OnPatternsListed(uint64_t through, const absl::Status& listed);
+  void StopListing();
+  // Matches the patterns again after a change, and invalidates the audience if the result differs.
+  void UpdateMatches();
   // False if the list of subscribers has become incomplete again.
   bool UpdateAudience();
   void UpdateDeclared();
@@ -337,6 +350,9 @@ class PublisherCore final : public StoppingPublisher,
   const absl::Status check_;
   const uint64_t id_;
   const uint64_t incarnation_;
+  // These two are set by Make.
+  std::string_view topic_;            // empty for a selector of names
+  std::shared_ptr<Outbox> patterns_;  // null: the selector is no topic's
 
   mutable LightMutex mutex_;                 // guards all below
   std::shared_ptr<MessageCarrier> carrier_;  // null: closed
@@ -357,14 +373,17 @@ class PublisherCore final : public StoppingPublisher,
   uint64_t sequence_ = 0;  // the last one that was given
   size_t under_way_ = 0, under_way_bytes_ = 0;
   Fifo<ItemPtr> unaddressed_;
-  Outbox::Ticket listing_;       // null: no publication waits for the list of subscribers
-  uint64_t listed_through_ = 0;  // a sequence number
+  Outbox::Ticket listing_;        // null: no publication waits for the list of subscribers
+  uint64_t listed_through_ = 0;   // a sequence number
+  Outbox* listing_at_ = nullptr;  // has given that ticket
+  bool awaits_patterns_ = false;  // their first list
 
   std::shared_ptr<const std::vector<CandidatePtr>> audience_;
   std::vector<SubscriberPtr> addressed_;   // in the order of the audience
   std::vector<SubscriberPtr> vanished_;    // at most max_targets
   std::map<Name, CandidatePtr> declared_;  // the part of the audience that markers name
-  uint64_t audience_version_ = 0;
+  PatternMatch matches_;
+  uint64_t audience_version_ = 0, patterns_version_ = 0;
   std::map<std::pair<Name, uint64_t>, SubscriberPtr> subscribers_;
   size_t queued_ = 0;  // in all their queues, without abandoned ones
   std::map<std::string, MemberPtr> members_;

@@ -51,7 +51,7 @@ void PublisherCore::FollowReregistration(const CandidatePtr& target) {
     Subscriber& former = *at->second;
     if (former.awaited == 0 || former.evicted || former.successor != nullptr || former.overtaken ||
         former.member->name != target->target.member ||
-        to_->outbox().Find(former.target->target) != nullptr) {
+        OutboxOf(former).Find(former.target->target) != nullptr) {
       continue;
     }
     former.target = target;
@@ -68,7 +68,7 @@ void PublisherCore::RemoveIdleSubscribers() {
   std::erase_if(subscribers_, [&](const auto& entry) {
     Subscriber& subscriber = *entry.second;
     if (subscriber.expected || FirstAwaited(subscriber) || subscriber.held_until.has_value() ||
-        to_->outbox().Find(subscriber.target->target) != nullptr) {
+        OutboxOf(subscriber).Find(subscriber.target->target) != nullptr) {
       return false;
     }
     StopWaiting(subscriber);
@@ -192,7 +192,7 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
   subscriber.window = 1;
   Pending& first = subscriber.queue.front();
   Attempts& attempts = subscriber.attempts;
-  Outbox& outbox = to_->outbox();
+  Outbox& outbox = OutboxOf(subscriber);
   if (IsNoSuchTarget(failure)) {
     ++env().counters()[&ActorStats::refreshed];
     outbox.Failed(*subscriber.target, failure);
@@ -243,13 +243,16 @@ PublisherCore::SubscriberPtr PublisherCore::StandIn(const Subscriber& subscriber
 void PublisherCore::Wait(const SubscriberPtr& subscriber, NextStep step, const absl::Status& why,
                          uint32_t seen) {
   StopWaiting(*subscriber);
-  subscriber->ticket = to_->outbox().WhenDue(
-      step, IfAlive(this, &PublisherCore::OnWaited, subscriber, subscriber->waits, why), seen);
+  subscriber->ticket =
+      OutboxOf(*subscriber)
+          .WhenDue(step,
+                   IfAlive(this, &PublisherCore::OnWaited, subscriber, subscriber->waits, why),
+                   seen);
 }
 
 void PublisherCore::StopWaiting(Subscriber& subscriber) {
   if (subscriber.ticket != nullptr)
-    to_->outbox().Withdraw(*std::exchange(subscriber.ticket, nullptr));
+    OutboxOf(subscriber).Withdraw(*std::exchange(subscriber.ticket, nullptr));
   if (subscriber.place != nullptr)
     env().room_queues().Leave(*std::exchange(subscriber.place, nullptr));
   ++subscriber.waits;
@@ -266,7 +269,7 @@ void PublisherCore::OnWaited(const SubscriberPtr& subscriber, uint64_t number,
              (subscriber->disrupted || IsNoSuchTarget(why))) {
     Relocate(subscriber, why);
   } else {
-    if (CandidatePtr listed = to_->outbox().Find(subscriber->target->target))
+    if (CandidatePtr listed = OutboxOf(*subscriber).Find(subscriber->target->target))
       subscriber->target = std::move(listed);
     if (HasKept(*subscriber)) HandOver(subscriber);
     MarkReady(subscriber);
@@ -296,7 +299,8 @@ bool PublisherCore::AwaitRoom(const SubscriberPtr& subscriber, const absl::Statu
 }
 
 bool PublisherCore::QueueBehindOthers(const SubscriberPtr& subscriber) {
-  if (subscriber->place != nullptr || subscriber->sent > 0 || grouped()) return false;
+  if (subscriber->place != nullptr || subscriber->sent > 0 || InGroup(*subscriber->target))
+    return false;
   const Candidate& target = *subscriber->target;
   return AwaitRoom(subscriber,
                    env().room_queues().Obstacle({target.target.member, target.mailbox}));
@@ -319,7 +323,7 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
   Subscriber& subscriber = *gone;
   const Target target = subscriber.target->target;
   SubscriberPtr next;
-  for (const CandidatePtr& holder : to_->outbox().Holders(target.name)) {
+  for (const CandidatePtr& holder : OutboxOf(subscriber).Holders(target.name)) {
     // If the holder has had later messages, these would arrive out of order.
     if (holder->target.epoch > target.epoch && !SubscriberOf(holder)->used)
       next = SubscriberOf(holder);
@@ -376,12 +380,12 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   const bool refused = IsNoSuchTarget(why) || IsClosed(why);
   subscriber.ended |= refused;
   // Read these before the holders, because the watch and the lookup run on another thread.
-  const uint32_t seen = to_->outbox().changes();
-  const bool missing = to_->outbox().IsMissing(subscriber.target->target);
+  const uint32_t seen = OutboxOf(subscriber).changes();
+  const bool missing = OutboxOf(subscriber).IsMissing(subscriber.target->target);
   if (HandOver(gone)) return;
   const Target& target = subscriber.target->target;
   CandidatePtr successor;
-  for (CandidatePtr& holder : to_->outbox().Holders(target.name)) {
+  for (CandidatePtr& holder : OutboxOf(subscriber).Holders(target.name)) {
     // The watch runs on another thread. An unused holder has appeared since HandOver looked, and
     // will still get the queue.
     if (holder->target.epoch > target.epoch && SubscriberOf(holder)->used) {
@@ -444,8 +448,8 @@ bool PublisherCore::PassKept(Subscriber& subscriber) {
   // Wait for the lookup of a missing subscriber that has probably moved or registered again, so that the
   // report lists it. A subscription has more probably ended.
   const bool subscription = subscriber.target->single_use || subscriber.target->follows_actor;
-  if (to_->outbox().IsMissing(subscriber.target->target) &&
-      (!(subscription || subscriber.stalled) || !to_->outbox().HasAll()))
+  if (OutboxOf(subscriber).IsMissing(subscriber.target->target) &&
+      (!(subscription || subscriber.stalled) || !OutboxOf(subscriber).HasAll()))
     return false;
   const CallPolicy& policy = to_->policy();
   // A local subscriber may be stopping with this node, which must not wait for its successor.

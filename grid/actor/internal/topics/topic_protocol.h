@@ -43,8 +43,9 @@ struct TopicOpen {
   std::string from = {};                    // the actor that publishes; empty: none
   bool follows_actors = false;              // the publisher knows kFollowsActor
   bool for_all = false;                     // as in Sender
+  std::string topic = {};                   // as in Sender
   MSGPACK_DEFINE_ARRAY(publisher, incarnation, acknowledge, timeout_ms, from, follows_actors,
-                       for_all);
+                       for_all, topic);
 };
 
 struct SlotTarget {

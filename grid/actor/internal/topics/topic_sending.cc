@@ -136,6 +136,7 @@ void PublisherCore::SendSingly(Member& member, const std::vector<SubscriberPtr>&
       group.message.same = {first.item->self, &message};
       group.message.publication = message.publication;
       group.message.for_all = message.for_all;
+      group.message.topic = topic_;
       group.message.call = first.call;
       group.message.deadline = subscriber->deadline;
     }
@@ -163,13 +164,14 @@ void PublisherCore::SendByName(const SubscriberPtr& subscriber) {
   const auto single = subscriber->single = std::make_shared<Single>();
   single->waiting = subscriber->sent = 1;
   const std::shared_ptr<const EncodedMessage> original(first.item->self, &first.item->message);
-  unlocked_.push_back([weak = weak_from_this(), subscriber, single, original] {
+  // Keep the handle until the end, because it owns the text of the topic.
+  unlocked_.push_back([weak = weak_from_this(), to = to_, subscriber, single, original] {
     Inheritance parent;
     parent.cancellation = std::shared_ptr<Cancellation>(single, &single->cancellation);
     EncodedMessage message = SameAs(original);
     message.meta = std::make_shared<const MessageContext>(std::move(parent));
     StartSend(subscriber->by_name, std::move(message),
-              SendCompletion([weak, subscriber, single](const absl::Status& outcome) {
+              SendCompletion([weak, to, subscriber, single](const absl::Status& outcome) {
                 if (const auto core = weak.lock()) core->OnSingle(subscriber, *single, outcome);
               }));
   });
@@ -187,7 +189,7 @@ void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const Single& sing
   if (outcome.ok() || subscriber->by_name != nullptr) {
     subscriber->stalled = subscriber->disrupted = subscriber->ended = false;
     subscriber->host_failed = TimePoint::max();
-    to_->outbox().Answered(*subscriber->target);
+    OutboxOf(*subscriber).Answered(*subscriber->target);
     Settle(Take(*subscriber, 0), subscriber->target, outcome);
     subscriber->window = std::min(subscriber->window + 1, kMaxMessagesPerFrame);
     BeginNext(*subscriber);
@@ -266,7 +268,8 @@ void PublisherCore::Open(const MemberPtr& member) {
                    .timeout_ms = static_cast<uint32_t>(policy.deadline.count()),
                    .from = to_->from().has_value() ? to_->from()->text() : "",
                    .follows_actors = true,
-                   .for_all = !grouped()},
+                   .for_all = !grouped(),
+                   .topic = std::string(topic_)},
          open)
       .IgnoreError();
   // Pump keeps this object.
@@ -276,8 +279,9 @@ void PublisherCore::Open(const MemberPtr& member) {
     const auto stream = opened.ok() ? std::make_shared<Stream>(*std::move(opened)) : nullptr;
     ClientInterception interception = carrier->InterceptionFor(member->name);
     const InterceptorPtr interceptor =
-        interception.chain != nullptr ? std::make_shared<FrameInterceptor>(std::move(interception))
-                                      : nullptr;
+        interception.chain != nullptr
+            ? std::make_shared<FrameInterceptor>(std::move(interception), topic_)
+            : nullptr;
     Lock lock(mutex_);
     member->opening = false;
     // It may have been closed or removed meanwhile.
@@ -344,7 +348,7 @@ absl::Status PublisherCore::TakeAck(Member& member, const TopicAck& ack) {
     subscriber.acknowledged += count;
     subscriber.window = std::min<size_t>(subscriber.window + count, kMaxMessagesPerFrame);
     subscriber.stalled = subscriber.disrupted = subscriber.ended = false;
-    to_->outbox().Answered(*subscriber.target);
+    OutboxOf(subscriber).Answered(*subscriber.target);
     if (subscriber.awaited != awaited) BeginNext(subscriber);
     MarkReady(found->second);
   }

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/internal/topics/topic_session.h"
 
 namespace grid::internal {
@@ -118,6 +119,8 @@ std::vector<Interception> TopicServer::Session::Intercept(const Batch& batch,
   std::vector<Interception> interceptions;
   if (interceptors_ == nullptr && meta.empty()) return interceptions;
   interceptions.reserve(batch.messages.size());
+  std::string literal;
+  const std::string_view target = InterceptedName(name, sender_.topic(), literal);
   for (size_t i = 0; i < batch.messages.size(); ++i) {
     const TopicMessage& message = batch.messages[i];
     CallMeta sent;
@@ -136,7 +139,7 @@ std::vector<Interception> TopicServer::Session::Intercept(const Batch& batch,
                          {.kind = CallRoute::Kind::kActorMessage,
                           .handler = kTopicStream,
                           .action = CallAction::kPublish,
-                          .target = name,
+                          .target = target,
                           .message_type = AsText(message.content.first(message.type_bytes))},
                          sent);
     Interception interception{
@@ -274,6 +277,8 @@ void TopicServer::Serve(Stream stream, const Caller& caller, RequestContext* con
       .process = caller,
       .publication = Publication{.publisher = open.publisher, .incarnation = open.incarnation},
       .for_all = open.for_all};
+  if (!open.topic.empty()) valid.Update(Path::Parse(open.topic).status());
+  sender.set_topic(open.topic);
   if (!open.from.empty()) {
     absl::StatusOr<Name> from = Name::Parse(open.from);
     valid.Update(from.status());

@@ -577,7 +577,7 @@ void DirectoryCore::Remember(const std::string& text, const std::vector<Entry>& 
 absl::StatusOr<Watcher> DirectoryCore::Watch(Selector selector, WatchUse use) {
   if (absl::Status status = selector.Check(); !status.ok()) return status;
   const size_t all = stats_[&DirectoryStats::watches].fetch_add(1);
-  if (use != WatchUse::kFeed &&
+  if (use != WatchUse::kFeed && use != WatchUse::kPatterns &&
       (use == WatchUse::kReader ? readers_++ : all) >= options_.limits.max_watches) {
     readers_ -= use == WatchUse::kReader;
     --stats_[&DirectoryStats::watches];

@@ -83,7 +83,15 @@ void DirectoryWatch::OnRemove(const Name& name, uint64_t epoch) {
 
 void DirectoryWatch::OnEnd(absl::Status why) {
   subscription_.reset();
-  if (!why.ok() && !MayPass(why)) return End(std::move(why));
+  const bool refused = !why.ok() && !MayPass(why);
+  if (refused && use_ != WatchUse::kPatterns) return End(std::move(why));
+  if (refused && !std::exchange(warned_, true)) {
+    core_->Log(
+        LogLevel::kWarning,
+        absl::StrCat(
+            "publications may miss wildcard subscriptions until the directory allows the watch of ",
+            view_.selector().ToString(), ": ", why.message()));
+  }
   core_->Log(LogLevel::kDebug, absl::StrCat("restarting the watch of ", view_.selector().ToString(),
                                             ": ", why.message()));
   SetInterrupted(true);

@@ -46,7 +46,7 @@ class DirectoryWatch final : public CreationNumber,
   const std::shared_ptr<DirectoryCore> core_;
   const WatchUse use_;
   WatchView view_;
-  bool interrupted_ = false;
+  bool interrupted_ = false, warned_ = false;
   absl::AnyInvocable<void()> applied_;  // of the last mark; null once it was called
   // From Start to the end.
   std::optional<RetryTimer> retry_;

@@ -56,7 +56,8 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
                               .follow = follow_,
                               .cache = sink_.use() == WatchUse::kCache,
                               .feed = feed ? selector.ToString() : "",
-                              .confirms = true},
+                              .confirms = true,
+                              .patterns = sink_.use() == WatchUse::kPatterns},
                              {.timeout = timeout, .priority = Priority::kControl});
     if (!stream.ok()) {
       gate_->PostTo(weak_from_this(),
