@@ -170,7 +170,8 @@ void ActorCell::OnUnknownType(Letter& letter) {
 }
 
 LetterCounters& ActorCell::CountersOf(const Letter& letter) {
-  if (counters_ == nullptr || counters_->type() != letter.type()) {
+  // Keep the counters that all kinds share beyond the limit, because each search would fail again.
+  if (counters_ == nullptr || (counters_->type() != letter.type() && counters_->kind() != "*")) {
     counters_ = &runtime_->letters.Of(KindOfName(name().text()), letter.type());
   }
   return *counters_;

@@ -248,8 +248,8 @@ void PublisherCore::Pump(Lock& lock) {
   }
   // The last handle may go inside a completion.
   std::shared_ptr<PublisherCore> self = self_ != nullptr ? self_ : shared_from_this();
-  std::vector<ItemPtr> finished;
-  std::vector<absl::AnyInvocable<void()>> actions;
+  decltype(finished_) finished;
+  decltype(unlocked_) actions;
   for (int round = 0;; ++round) {
     // Completions come first, so that what they publish is sent together.
     if (finished_.empty() || !finished.empty()) {
@@ -272,7 +272,8 @@ void PublisherCore::Pump(Lock& lock) {
     for (const ItemPtr& item : finished) Complete(*item);
     lock.lock();
     for (ItemPtr& item : finished) {
-      const bool small = item->bytes <= kMaxRetiredBytes && item->exceptions.empty();
+      const bool small =
+          finished.size() > 1 && item->bytes <= kMaxRetiredBytes && item->exceptions.empty();
       if (small && retired_.size() < options_.max_under_way) retired_.push_back(std::move(item));
     }
   }
@@ -280,6 +281,12 @@ void PublisherCore::Pump(Lock& lock) {
   pumping_ = false;
   now_.reset();
   self_ = under_way_ + queued_ + finished_.size() + unlocked_.size() > 0 ? self : nullptr;
+  // Cancel the alarm of an idle topic, because it would wake the control thread for nothing.
+  const auto streams = [](const auto& entry) { return entry.second->stream != nullptr; };
+  if (self_ == nullptr && alarm_.has_value() && retired_.empty() && listing_ == nullptr &&
+      std::ranges::none_of(members_, streams)) {
+    env().alarms().Cancel(*std::exchange(alarm_, std::nullopt));
+  }
   lock.unlock();
 }
 

@@ -35,6 +35,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "grid/actor/internal/send/recipients_core.h"
@@ -71,6 +72,7 @@ class PublisherCore final : public StoppingPublisher,
   using Fifo = std::list<T, RecyclingAllocator<T>>;
   struct Member;
   class SingleSink;
+  struct SingleRequest;
 
   // One publication.
   struct Item {
@@ -117,7 +119,8 @@ class PublisherCore final : public StoppingPublisher,
   // One message that is sent without the stream, to subscribers of one member.
   struct Single {
     Cancellation cancellation;
-    size_t waiting = 0;  // subscribers
+    CallCancellation request;  // of a SingleRequest to another member
+    size_t waiting = 0;        // subscribers
   };
   struct Subscriber {
     CandidatePtr target;
@@ -160,11 +163,12 @@ class PublisherCore final : public StoppingPublisher,
     std::shared_ptr<RecipientsCore> by_name = {};  // set for an actor of Kind::subscriptions
   };
   using SubscriberPtr = std::shared_ptr<Subscriber>;
+  using Subscribers = absl::InlinedVector<SubscriberPtr, 2>;
   struct Member {
     std::string name;
     std::shared_ptr<const std::atomic<MemberHealth>> health = {};  // null: our own
     size_t subscribers = 0;
-    std::vector<SubscriberPtr> ready = {};  // may have something to send
+    Subscribers ready = {};  // may have something to send
     TimePoint used = {};
     // Publications and deliveries that were sent without a stream, from `counted_from` on.
     size_t singles = 0, deliveries = 0;
@@ -326,10 +330,13 @@ class PublisherCore final : public StoppingPublisher,
 
   void Send(const MemberPtr& member);
   // Whether the recent and the queued messages to `ready` are enough to pay for a stream.
-  bool IsBusy(Member& member, const std::vector<SubscriberPtr>& ready);
-  void SendSingly(Member& member, const std::vector<SubscriberPtr>& ready);
+  bool IsBusy(Member& member, const Subscribers& ready);
+  void SendSingly(Member& member, const Subscribers& ready);
+  void SendRequest(const SubscriberPtr& subscriber);
+  // The message of `item` as one request carries it.
+  EncodedMessage ForRequest(const ItemPtr& item, uint64_t call, TimePoint deadline) const;
   void SendByName(const SubscriberPtr& subscriber);
-  void SendFrames(Member& member, const std::vector<SubscriberPtr>& ready);
+  void SendFrames(Member& member, const Subscribers& ready);
   void Open(const MemberPtr& member);
   void Write(const MemberPtr& member);
   absl::Status TakeAck(Member& member, const TopicAck& ack);
@@ -359,8 +366,8 @@ class PublisherCore final : public StoppingPublisher,
   std::shared_ptr<PublisherCore> self_;      // while there is work, which outlives the last handle
   bool pumping_ = false;
   std::optional<TimePoint> now_;
-  std::vector<absl::AnyInvocable<void()>> unlocked_;  // for Pump
-  std::vector<ItemPtr> finished_;
+  absl::InlinedVector<absl::AnyInvocable<void()>, 2> unlocked_;  // for Pump
+  absl::InlinedVector<ItemPtr, 1> finished_;
   // Completed ones. Each Publish destroys one, so that the memory goes to the caches of the thread
   // that allocates it.
   std::vector<ItemPtr> retired_;

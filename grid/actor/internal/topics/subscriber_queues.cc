@@ -74,7 +74,8 @@ void PublisherCore::RemoveIdleSubscribers() {
     StopWaiting(subscriber);
     Member& member = *std::exchange(subscriber.member, nullptr);
     if (member.slots.erase(subscriber.slot) > 0) member.changes.removed.push_back(subscriber.slot);
-    std::erase(member.ready, entry.second);
+    member.ready.erase(std::remove(member.ready.begin(), member.ready.end(), entry.second),
+                       member.ready.end());
     --member.subscribers;
     return true;
   });
@@ -158,7 +159,10 @@ void PublisherCore::Abandon(const SubscriberPtr& abandoned, size_t index, const 
     if (in_flight) {
       subscriber.sent = 0;
       if (auto single = std::move(subscriber.single); --single->waiting == 0) {
-        unlocked_.push_back([single, why] { single->cancellation.Cancel(why); });
+        unlocked_.push_back([single, why] {
+          single->cancellation.Cancel(why);
+          CallCancellation::Cancel({single, &single->request});
+        });
       }
     }
   }

@@ -26,6 +26,8 @@ constexpr std::chrono::seconds kBusyWithin{1};
 // A burst of this size opens a stream too, because each request costs a round trip. The limit for the whole
 // node leaves most of max_inflight to calls.
 constexpr size_t kBurst = 3, kMostStreamsForBursts = 10'000;
+// Up to these, a request for each subscriber costs less than one stream for all of them.
+constexpr size_t kFewSubscribers = 4, kSmallBytes = 4096;
 
 // Nothing: the stream has ended. `needs_meta`: the member must take the metadata of interceptors.
 absl::StatusOr<std::optional<TopicAck>> AckIn(const ReadResult& read, bool needs_meta) {
@@ -64,6 +66,28 @@ class PublisherCore::SingleSink final : public OutcomeSink, public RecyclingNew<
   const std::shared_ptr<Single> single_;
 };
 
+// One message to one subscriber, which travels like a call to an actor.
+struct PublisherCore::SingleRequest final : Single, Attempt {
+  void Send() {
+    EncodedMessage message = core->ForRequest(std::exchange(item, nullptr), call, deadline);
+    std::exchange(carrier, nullptr)->Deliver(*target, message, *this);
+  }
+  std::unique_ptr<OutcomeSink> AsSink() override { return std::move(sink); }
+  Request AsRequest() override {
+    std::shared_ptr<CallCancellation> shared(sink->cancellation(), &request);
+    return {ReplyHandlerFor(AsSink()), std::move(shared)};
+  }
+
+  CandidatePtr target;
+  // The rest is only for Send, which Pump calls.
+  const PublisherCore* core = nullptr;
+  ItemPtr item;
+  uint64_t call = 0;
+  TimePoint deadline;
+  std::unique_ptr<OutcomeSink> sink;
+  std::shared_ptr<MessageCarrier> carrier;
+};
+
 // --- Sending ---
 
 void PublisherCore::Send(const MemberPtr& member) {
@@ -72,16 +96,20 @@ void PublisherCore::Send(const MemberPtr& member) {
     return;
   bool busy = false;
   if (!member->ready.empty() || !member->changes.empty()) {
-    std::vector<SubscriberPtr> ready = std::exchange(member->ready, {});
-    for (const SubscriberPtr& subscriber : ready) subscriber->ready = false;
-    std::erase_if(ready, [this](const SubscriberPtr& one) {
-      return one->ticket != nullptr || one->awaits_room() || one->sent == one->queue.size() ||
-             one->held_until.has_value() ||
-             (!env().room_queues().empty() && QueueBehindOthers(one));
-    });
+    Subscribers ready;
+    ready.reserve(member->ready.size());
+    for (SubscriberPtr& one : member->ready) {
+      one->ready = false;
+      const bool waits =
+          one->ticket != nullptr || one->awaits_room() || one->held_until.has_value();
+      if (waits || one->sent == one->queue.size()) continue;
+      if (env().room_queues().empty() || !QueueBehindOthers(one)) ready.push_back(std::move(one));
+    }
+    member->ready.clear();
     member->used = Now();
     busy = !member->open && IsBusy(*member, ready);
-    std::erase_if(ready, [](const SubscriberPtr& one) { return one->single != nullptr; });
+    const auto in_flight = [](const SubscriberPtr& one) { return one->single != nullptr; };
+    ready.erase(std::remove_if(ready.begin(), ready.end(), in_flight), ready.end());
     member->open ? SendFrames(*member, ready) : SendSingly(*member, ready);
   }
   if (!member->frames.empty()) Write(member);
@@ -91,7 +119,7 @@ void PublisherCore::Send(const MemberPtr& member) {
   }
 }
 
-bool PublisherCore::IsBusy(Member& member, const std::vector<SubscriberPtr>& ready) {
+bool PublisherCore::IsBusy(Member& member, const Subscribers& ready) {
   size_t publications = 0, deliveries = 0;
   for (const SubscriberPtr& subscriber : ready) {
     if (subscriber->by_name != nullptr) continue;
@@ -112,7 +140,7 @@ bool PublisherCore::IsBusy(Member& member, const std::vector<SubscriberPtr>& rea
          (publications > 1 && deliveries + member.deliveries >= kBusyDeliveries);
 }
 
-void PublisherCore::SendSingly(Member& member, const std::vector<SubscriberPtr>& ready) {
+void PublisherCore::SendSingly(Member& member, const Subscribers& ready) {
   struct Group {
     EncodedMessage message;
     std::shared_ptr<Single> single = std::make_shared<Single>();
@@ -127,19 +155,20 @@ void PublisherCore::SendSingly(Member& member, const std::vector<SubscriberPtr>&
     }
     Pending& first = subscriber->queue.front();
     if (first.call == 0 && to_->policy().deduplicate.count() > 0) first.call = env().NextNumber();
-    const EncodedMessage& message = first.item->message;
-    const auto [at, added] = groups.try_emplace({message.publication->sequence, first.call});
-    Group& group = at->second;
-    if (added) {
-      to_->Stamp(group.message);
-      group.message.type = message.type;
-      group.message.same = {first.item->self, &message};
-      group.message.publication = message.publication;
-      group.message.for_all = message.for_all;
-      group.message.topic = topic_;
-      group.message.call = first.call;
-      group.message.deadline = subscriber->deadline;
+    ++member.deliveries;
+    if (ready.size() == 1 ||
+        (ready.size() <= kFewSubscribers && first.item->bytes <= kSmallBytes)) {
+      member.singles += subscriber == ready.front();
+      SendRequest(subscriber);
+      continue;
     }
+    const std::pair key(first.item->message.publication->sequence, first.call);
+    auto at = groups.find(key);
+    if (at == groups.end())
+      at =
+          groups.emplace(key, Group{ForRequest(first.item->self, first.call, subscriber->deadline)})
+              .first;
+    Group& group = at->second;
     group.message.deadline = std::max(group.message.deadline, subscriber->deadline);
     group.targets.push_back(subscriber->target->target);
     group.sinks.push_back(std::make_unique<SingleSink>(weak_from_this(), subscriber, group.single));
@@ -149,12 +178,35 @@ void PublisherCore::SendSingly(Member& member, const std::vector<SubscriberPtr>&
   }
   for (auto& [key, group] : groups) {
     ++member.singles;
-    member.deliveries += group.targets.size();
     unlocked_.push_back(
         [carrier = carrier_, name = member.name, sent = std::move(group)]() mutable {
           carrier->DeliverMany(name, sent.targets, sent.message, std::move(sent.sinks));
         });
   }
+}
+
+EncodedMessage PublisherCore::ForRequest(const ItemPtr& item, uint64_t call,
+                                         TimePoint deadline) const {
+  EncodedMessage message = SameAs({item, &item->message});
+  to_->Stamp(message);
+  message.call = call;
+  message.deadline = deadline;
+  return message;
+}
+
+void PublisherCore::SendRequest(const SubscriberPtr& subscriber) {
+  const Pending& first = subscriber->queue.front();
+  auto one = std::allocate_shared<SingleRequest>(RecyclingAllocator<SingleRequest>());
+  one->target = subscriber->target;
+  one->core = this;
+  one->item = first.item->self;
+  one->call = first.call;
+  one->deadline = subscriber->deadline;
+  one->sink = std::make_unique<SingleSink>(weak_from_this(), subscriber, one);
+  one->carrier = carrier_;
+  one->waiting = subscriber->sent = 1;
+  subscriber->single = one;
+  unlocked_.push_back([one = std::move(one)] { one->Send(); });
 }
 
 void PublisherCore::SendByName(const SubscriberPtr& subscriber) {
@@ -200,7 +252,7 @@ void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const Single& sing
   Pump(lock);
 }
 
-void PublisherCore::SendFrames(Member& member, const std::vector<SubscriberPtr>& ready) {
+void PublisherCore::SendFrames(Member& member, const Subscribers& ready) {
   // Subscribers that get the same messages next share a frame. Mostly all do.
   struct Frame {
     std::vector<const Item*> items;
