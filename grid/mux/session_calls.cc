@@ -465,7 +465,11 @@ void Session::Deny(const InboundRequest& request, const absl::Status& why) {
 // False when nobody waits for the answer any more.
 bool Session::EndRunning(const InboundRequest& request, RunningRequest* running,
                          absl::StatusCode code, size_t payload) {
-  const bool in_time = request.deadline > now_;
+  // Drop an error from the time after nested calls have expired. It may be their timeout, whose outcome is
+  // unknown, and the caller's own timeout says so.
+  const bool in_time = (code == absl::StatusCode::kOk
+                            ? request.deadline
+                            : internal::WithoutExcess(request.deadline, request.excess_us)) > now_;
   bool waits = !ended_ && in_time;
   CountedCall pending;
   if (running != nullptr) {

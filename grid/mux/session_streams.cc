@@ -9,6 +9,11 @@
 namespace grid {
 namespace {
 
+absl::Status StreamDeadlineError() {
+  return WithDelivery(absl::DeadlineExceededError("the stream's deadline has passed"),
+                      Delivery::kMaybeExecuted);
+}
+
 // The server gives up after this many of the caller's ping intervals; the caller after
 // kCallerPatience.
 constexpr int kHandlerPatience = 4;
@@ -162,8 +167,9 @@ void Session::OnConnectMux(const Message& message) {
     Push(ack, mux->priority);
   }
   MeasureRoundTrip();
-  const InboundStream stream{
-      mux, deadline, message.payload, mux->received_eof, meta, ReceivedExcess(message)};
+  mux->excess_us = ReceivedExcess(message);
+  const InboundStream stream{mux,  deadline,      message.payload, mux->received_eof,
+                             meta, mux->excess_us};
   StreamSink* sink = host_.OnStream(*entry, stream);
   // The handler may have finished already, and its mux be gone.
   server = serving_.Find(message.mux_id);
@@ -400,12 +406,19 @@ void Session::Finish(StreamMux* mux, const absl::Status& status) {
   mux->counted.End(status.code(), now_);
   mux->sink = nullptr;
   mux->finishing = true;
-  mux->finish_status = status;
+  // An error from the time after nested calls have expired may be their timeout, whose outcome is unknown.
+  const bool expired =
+      !status.ok() && now_ >= internal::WithoutExcess(mux->deadline, mux->excess_us);
+  mux->finish_status = status.ok() ? status
+                       : expired   ? StreamDeadlineError()
+                                   : WithDelivery(status, Delivery::kExecuted);
   if (ended_ || mux->over) return RemoveServer(serving_.Find(mux->id));
+  // Leave the end to the deadline, because an earlier relay would take it for an ordinary error.
+  if (expired) return;
   // A caller that waits for credit to write may never read, and so never give us credit. Peers with
   // `credits` take the end without one. To others an error can travel in the disconnect.
   if (mux->send.open() || config_.extensions.credits != 0) return SendEnd(mux);
-  if (!status.ok() && !mux->received_eof) Abort(mux, WithDelivery(status, Delivery::kExecuted));
+  if (!status.ok() && !mux->received_eof) Abort(mux, absl::Status(mux->finish_status));
 }
 
 void Session::Reject(StreamMux* mux, const absl::Status& why, Drop counter) {
@@ -423,7 +436,7 @@ void Session::SendEnd(StreamMux* mux) {
   if (mux->finish_status.ok()) {
     SendStreamOp(mux, Op::kMuxServerMsg, kFlagEof, {});
   } else {
-    SendStreamError(mux, WithDelivery(mux->finish_status, Delivery::kExecuted));
+    SendStreamError(mux, mux->finish_status);
   }
   SendDisconnect(id, Op::kDisconnectClientMux, absl::OkStatus(), priority);
   mux->over = true;
@@ -460,10 +473,7 @@ void Session::StartStreamTimers(StreamMux* mux) {
   wheel_.Set(&mux->ping_timer, mux->next_ping);
 }
 
-void Session::OnStreamDeadline(StreamMux* mux) {
-  Abort(mux, WithDelivery(absl::DeadlineExceededError("the stream's deadline has passed"),
-                          Delivery::kMaybeExecuted));
-}
+void Session::OnStreamDeadline(StreamMux* mux) { Abort(mux, StreamDeadlineError()); }
 
 void Session::OnStreamPingTimer(StreamMux* mux) {
   const auto interval = config_.stream_ping_interval;

@@ -59,6 +59,7 @@ struct StreamMux {
   uint32_t next_receive = 0;  // number that the peer's next message must have
   uint32_t in_capacity = 0;   // caller's end: credits that AckMux brings, unless it names them
   HeldBytes::Part unread;     // handler's end: received and not consumed
+  uint16_t excess_us = 0;     // handler's end: as in RequestContext
   SendWindow send;
   ReceiveWindow receive;
   OpenMessage sending;    // where the peer reads in pieces

@@ -13,6 +13,7 @@
 #include "grid/sleep.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/simulation.h"
+#include "handlers/delivery.h"
 
 namespace grid::mistakes_test {
 namespace {
@@ -150,6 +151,24 @@ static_assert(
     std::is_same_v<decltype(&LeaseToken::OnLost), void (LeaseToken::*)(VoidCallback) const>);
 static_assert(std::is_same_v<decltype(&Manager::WatchPeers),
                              PeerWatch (Manager::*)(std::function<void(const PeerEvent&)>) const>);
+
+TEST_F(ActorMistakesTest, TimeoutBehindARelayingActorMayHaveBeenExecuted) {
+  std::vector<Reply<std::string>> hung;
+  Start(With([&](OpenActor& actor, ActorContext&) {
+    actor.On(kAsk, [&](int relays, Reply<std::string> reply, ActorContext& context) {
+      if (relays == 0) return hung.push_back(std::move(reply));
+      context.system().To(kName).With(context).Call(
+          kAsk, 0,
+          [reply = std::move(reply)](const auto& result) mutable { reply(result.status()); });
+    });
+  }));
+  for (int i = 0; i < 10; ++i) {
+    const auto answer = Await<absl::StatusOr<Answer<std::string>>>([&](auto done) {
+      simulation_.actors(0).To(kName, {.deadline = milliseconds(50)}).Call(kAsk, 1, done);
+    });
+    EXPECT_EQ(DeliveryOf(answer.status()), Delivery::kMaybeExecuted) << answer.status();
+  }
+}
 
 TEST_F(ActorMistakesTest, CallThatActorsForwardInACircleExpires) {
   for (const int node : {0, 1}) {

@@ -24,6 +24,18 @@ absl::Status RejectedLetter(absl::Status status) {
   return WithDelivery(std::move(status), Delivery::kRejected);
 }
 
+// Whether an actor's error is from the time after its nested calls have expired. It may be their timeout,
+// whose outcome is unknown, so the message is left to its own deadline.
+bool IsLateError(const LetterOutcome& outcome, TimePoint nested_deadline,
+                 const ActorRuntime& runtime) {
+  return !outcome.ok() && DeliveryOf(outcome.status()) == Delivery::kExecuted &&
+         runtime.clock->Now() >= nested_deadline;
+}
+
+TimePoint NestedDeadline(const RequestContext& context) {
+  return WithoutExcess(context.deadline(), context.excess_us());
+}
+
 // The sender of a delivery. For a process that names no actor, one object serves many letters.
 std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
                                        const RequestContext& context) {
@@ -124,6 +136,8 @@ class DeliveryServer::Single final : public OutcomeSink, public SingleReply::Wat
          std::string_view type)
       : server_(server),
         context_(context),
+        runtime_(*server.runtime_),
+        nested_deadline_(NestedDeadline(context)),
         reply_(std::move(reply)),
         name_bytes_(name.size()),
         name_and_type_(name.size() + type.size()) {
@@ -155,6 +169,7 @@ class DeliveryServer::Single final : public OutcomeSink, public SingleReply::Wat
     return buffer;
   }
   void Complete(LetterOutcome outcome) override {
+    if (!sink_answers_ && IsLateError(outcome, nested_deadline_, runtime_)) return;
     if (SinkAnswers()) Answer(std::move(outcome));
   }
   bool ClaimFailure() override { return !failed_.exchange(true); }
@@ -182,6 +197,8 @@ class DeliveryServer::Single final : public OutcomeSink, public SingleReply::Wat
   // Valid until the answer is given: so long the request keeps its handler, which owns the server.
   DeliveryServer& server_;
   RequestContext& context_;
+  const ActorRuntime& runtime_;  // the actor that has executed the message keeps it
+  const TimePoint nested_deadline_;
   SingleReply reply_;
   std::shared_ptr<Single> as_sink_;
   std::atomic<bool> claimed_{false}, failed_{false};
@@ -196,16 +213,21 @@ class DeliveryServer::Single final : public OutcomeSink, public SingleReply::Wat
 class DeliveryServer::Many final : public std::enable_shared_from_this<Many> {
  public:
   // `admitted`: how many of max_deliveries the targets have taken: all or none.
-  Many(std::shared_ptr<DeliveryServer> server, Stream stream, size_t targets, size_t admitted)
+  Many(std::shared_ptr<DeliveryServer> server, Stream stream, size_t targets, size_t admitted,
+       TimePoint nested_deadline)
       : server_(std::move(server)),
         stream_(std::move(stream)),
         left_(targets),
         counted_(targets, false),
-        admitted_(admitted) {}
+        admitted_(admitted),
+        nested_deadline_(nested_deadline) {}
 
   struct Sink final : OutcomeSink, RecyclingNew<Sink> {
     Sink(std::shared_ptr<Many> all, uint32_t target) : many(std::move(all)), index(target) {}
-    void Complete(LetterOutcome outcome) override { many->Answer(index, outcome); }
+    void Complete(LetterOutcome outcome) override {
+      if (!IsLateError(outcome, many->nested_deadline_, *many->server_->runtime_))
+        many->Answer(index, outcome);
+    }
     bool ClaimFailure() override {
       std::lock_guard lock(many->mutex_);
       return !std::exchange(many->counted_[index], true);
@@ -291,6 +313,7 @@ class DeliveryServer::Many final : public std::enable_shared_from_this<Many> {
   size_t left_ ABSL_GUARDED_BY(mutex_);
   absl::FixedArray<bool> counted_ ABSL_GUARDED_BY(mutex_);  // for each target: its outcome
   const size_t admitted_;
+  const TimePoint nested_deadline_;
 };
 
 absl::Status DeliveryServer::Serve(Registrar& registrar, std::shared_ptr<DeliveryServer> server) {
@@ -353,7 +376,7 @@ void DeliveryServer::ServeMany(Stream stream, RequestContext& context) {
   const std::shared_ptr<const Sender> sender = SenderOf(*arrived, context);
   const auto cancellation = std::make_shared<Cancellation>();
   auto many = std::make_shared<Many>(shared_from_this(), std::move(stream), targets,
-                                     admitted.ok() ? targets : 0);
+                                     admitted.ok() ? targets : 0, NestedDeadline(context));
   context.OnCancel([&context, many, cancellation] {
     many->CountTimeouts(context);
     cancellation->Cancel(context.cancellation());
