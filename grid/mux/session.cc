@@ -359,6 +359,8 @@ void Session::OnPong(const Message& message) {
     const Duration took = keepalive_.OnPong(now_);
     output_.OnRoundTrip(took);
     counters_.round_trip_ns.Set(static_cast<uint64_t>(std::chrono::nanoseconds(took).count()));
+  } else {
+    keepalive_.OnOtherPong();
   }
 }
 

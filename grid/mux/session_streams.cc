@@ -480,8 +480,13 @@ void Session::OnStreamPingTimer(StreamMux* mux) {
   const bool caller = mux->side == StreamMux::Side::kCaller;
   // Behind a large message of its own our Ping has not even left; the connection's pings must do.
   if (caller && output_.NeedsLane({mux->id, true})) mux->last_heard = now_;
-  const TimePoint give_up =
-      mux->last_heard + (caller ? kCallerPatience : kHandlerPatience) * interval;
+  TimePoint give_up = mux->last_heard + (caller ? kCallerPatience : kHandlerPatience) * interval;
+  // Go on waiting on a living connection, because the ping or its pong may be behind other traffic. A peer
+  // without `credits` can forget a stream in silence, so it needs the connection's own ping to be late too.
+  const Duration step = Duration(interval) / 16;
+  const bool may_be_queued = config_.extensions.credits != 0 || keepalive_.PongDelay(now_) > step;
+  if (now_ >= give_up && may_be_queued && now_ < keepalive_.alive_at() + interval)
+    give_up = now_ + step;
   if (now_ >= give_up) {
     counters_.Count(Drop::kStreamPingTimeout);
     return Abort(mux, WithDelivery(absl::UnavailableError(

@@ -239,6 +239,18 @@ TEST_F(SessionStreamPings, CallerWithoutPongs_GivesUpAfterTwoIntervals) {
   EXPECT_TRUE(host().ends.empty());
 }
 
+TEST_F(SessionStreamPings, CallerWaitsWhileThePongsOfALivingConnectionAreLateToo) {
+  Open();
+  for (int i = 0; i < 100; ++i) {
+    Advance(1s);
+    Receive({.op = Op::kPing});
+    Sent();
+  }
+  EXPECT_EQ(probe_->ends, 0);
+  for (int i = 0; i < 20; ++i) Advance(1s);
+  EXPECT_EQ(probe_->ends, 1) << "the connection is dead";
+}
+
 TEST_F(SessionStreamPings, CallerGivesUp_TwoIntervalsAfterTheLastSignOfLife) {
   for (const Duration delay : {Duration(1ms), Duration(7s), Duration(14'999ms)}) {
     Restart(test::TestConfig());
