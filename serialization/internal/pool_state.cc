@@ -272,8 +272,8 @@ BufferBlock* PoolState::TakeSlow(ThreadCache* cache, int size_class, size_t size
       shared_bytes_.fetch_sub(batch.count * ClassCapacity(size_class), kRelaxed);
     }
   }
-  if (batch.head == nullptr)
-    return Shorten(cache, Allocate(cache, ClassCapacity(size_class)), size);
+  const size_t needed = NeededCapacity(size_class, size);
+  if (batch.head == nullptr) return Allocate(cache, needed);
   BufferBlock* const block = batch.Pop();
   block->owner = this;
   if (cache != nullptr) {
@@ -281,21 +281,24 @@ BufferBlock* PoolState::TakeSlow(ThreadCache* cache, int size_class, size_t size
   } else {
     Share(size_class, batch);
   }
-  CountTaken(cache, ClassCapacity(size_class));
-  // Never go below its last capacity, because those pages may be resident.
-  const size_t touched = std::exchange(block->capacity, ClassCapacity(size_class));
-  return Shorten(cache, block, std::max(size, touched));
+  if (block->capacity < needed) {
+    Free(block);
+    return Allocate(cache, needed);
+  }
+  if (const size_t cut = ClassCapacity(size_class) - block->capacity; cut != 0)
+    allocated_bytes_.fetch_sub(static_cast<int64_t>(cut), kRelaxed);
+  CountTaken(cache, block->capacity);
+  return block;
 }
 
-// In a backlog, cuts the capacity of a large block to `size`, because rounding up would waste up to half
-// of the budget. The pages behind stay untouched and take no memory, and the block stays in its class.
-BufferBlock* PoolState::Shorten(ThreadCache* cache, BufferBlock* block, size_t size) {
-  if (size <= kCacheBytesPerClass || BudgetInUse() <= budget_ / kBacklogsPerBudget) return block;
-  const size_t unused = (block->capacity - size) / BufferPool::kAlignment * BufferPool::kAlignment;
-  block->capacity -= unused;
-  allocated_bytes_.fetch_sub(static_cast<int64_t>(unused), kRelaxed);
-  CountInUse(cache, -static_cast<int64_t>(unused));
-  return block;
+// In a backlog, a new large block gets only the pages for `size`, because rounding up would waste up to half
+// of the budget. With huge pages even an untouched tail takes memory. The block stays in its class.
+size_t PoolState::NeededCapacity(int size_class, size_t size) {
+  const size_t whole = ClassCapacity(size_class);
+  if (size <= kCacheBytesPerClass ||
+      BudgetInUse() + static_cast<int64_t>(whole) <= budget_ / kBacklogsPerBudget)
+    return whole;
+  return (size + BufferPool::kAlignment - 1) / BufferPool::kAlignment * BufferPool::kAlignment;
 }
 
 BufferBlock* PoolState::Allocate(ThreadCache* cache, size_t capacity) {
@@ -316,7 +319,7 @@ void PoolState::Return(BufferBlock* block) {
   if (large) [[unlikely]] {
     DeleteBlock(block);
   } else if (capacity > kCacheBytesPerClass) [[unlikely]] {
-    // Count a free block with the size of its class, even if Shorten has cut it.
+    // Count a free block with the size of its class, even if it is shorter (NeededCapacity).
     allocated_bytes_.fetch_add(static_cast<int64_t>(std::bit_ceil(capacity) - capacity), kRelaxed);
   }
   if (handed_over) CountHandedOver(-static_cast<int64_t>(capacity));

@@ -97,7 +97,7 @@ class PoolState {
 
   BufferBlock* TakeSlow(ThreadCache* cache, int size_class, size_t size);
   BufferBlock* Allocate(ThreadCache* cache, size_t capacity);
-  BufferBlock* Shorten(ThreadCache* cache, BufferBlock* block, size_t size);
+  size_t NeededCapacity(int size_class, size_t size);
   void Free(BufferBlock* block);
   void CountFreed(size_t capacity);
   void FreeAll(FreeList* list);

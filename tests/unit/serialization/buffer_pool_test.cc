@@ -34,11 +34,13 @@ TEST(BufferPool, BacklogOfLargeBlocksCountsNearItsSize) {
   for (Buffer& block : backlog) block = pool->Take(kSize);
   EXPECT_LT(pool->InUse(), kBlocks * kSize * 11 / 10);
 
-  // A shortened block is reused, also for a larger size of its class.
+  // A short block is reused, and a larger size of its class replaces it.
   const uint8_t* const where = backlog.back().data();
   backlog.pop_back();
-  backlog.push_back(pool->Take(size_t{7} << 20));
+  backlog.push_back(pool->Take(kSize));
   EXPECT_EQ(backlog.back().data(), where);
+  backlog.pop_back();
+  backlog.push_back(pool->Take(size_t{7} << 20));
   EXPECT_EQ(backlog.back().capacity(), size_t{7} << 20);
   backlog.clear();
   EXPECT_EQ(pool->InUse(), 0u);
