@@ -5,7 +5,9 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <mutex>
 
+#include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "grid/base/clock.h"
 #include "grid/base/invariant.h"
@@ -13,6 +15,33 @@
 namespace grid {
 
 struct HandlerEntry;
+
+// The bytes of each route from all peers of a manager. Any thread.
+class RouteTotals {
+ public:
+  struct Total {
+    size_t bytes = 0;
+    TimePoint reached = TimePoint::min();  // the arrival of the newest bytes that it has released
+  };
+
+  Total Of(const HandlerEntry* route) {
+    const std::lock_guard lock(mutex_);
+    const auto found = totals_.find(route);
+    return found == totals_.end() ? Total() : found->second;
+  }
+  void Recount(const HandlerEntry* route, size_t before, size_t after, TimePoint reached) {
+    if (before == after) return;
+    const std::lock_guard lock(mutex_);
+    Total& total = totals_[route];
+    internal::Recount(total.bytes, before, after);
+    if (after < before) total.reached = std::max(total.reached, reached);
+    if (total.bytes == 0) totals_.erase(route);
+  }
+
+ private:
+  std::mutex mutex_;
+  absl::flat_hash_map<const HandlerEntry*, Total> totals_ ABSL_GUARDED_BY(mutex_);
+};
 
 class HeldBytes {
  public:
@@ -31,7 +60,11 @@ class HeldBytes {
   };
 
   // The peer's first `small` bytes count for no route, which saves ordinary calls the lookup.
-  explicit HeldBytes(size_t small) : small_(small) {}
+  // `totals` must outlive it.
+  HeldBytes(size_t small, RouteTotals& totals) : small_(small), totals_(totals) {}
+  ~HeldBytes() {
+    for (auto& [key, route] : routes_) SetBytes(key, route, 0);
+  }
 
   size_t total() const { return total_; }
   size_t small() const { return small_; }
@@ -62,17 +95,28 @@ class HeldBytes {
   [[gnu::noinline]] void AddToRoute(Part& part, size_t bytes, TimePoint now) {
     part.of_route += bytes;
     part.arrived = now;
-    routes_.try_emplace(part.route, Route{0, now}).first->second.bytes += bytes;
+    Route& route = routes_.try_emplace(part.route, Route{0, now}).first->second;
+    SetBytes(part.route, route, route.bytes + bytes);
   }
   [[gnu::noinline]] void ReleaseFromRoute(Part& part) {
     const auto route = routes_.find(part.route);
-    internal::Deduct(route->second.bytes, part.of_route - part.bytes);
+    size_t left = route->second.bytes;
+    internal::Deduct(left, part.of_route - part.bytes);
     route->second.reached = std::max(route->second.reached, part.arrived);
+    SetBytes(part.route, route->second, left);
     part.of_route = part.bytes;
     if (route->second.bytes == 0) routes_.erase(route);
   }
 
+  // Rounds down for the totals, so that small calls rarely take their lock.
+  void SetBytes(const HandlerEntry* key, Route& route, size_t bytes) {
+    const size_t step = small_ + 1;
+    totals_.Recount(key, route.bytes / step * step, bytes / step * step, route.reached);
+    route.bytes = bytes;
+  }
+
   const size_t small_;
+  RouteTotals& totals_;
   size_t total_ = 0;
   absl::flat_hash_map<const HandlerEntry*, Route> routes_;
 };

@@ -17,6 +17,7 @@
 #include "grid/base/invariant.h"
 #include "grid/mux/counters.h"
 #include "grid/mux/flow_control.h"
+#include "grid/mux/held_bytes.h"
 #include "handlers/stream_window.h"
 #include "serialization/buffer_pool.h"
 
@@ -25,6 +26,7 @@ namespace grid {
 // The sums over all connections of a manager.
 struct MemoryTotals {
   std::atomic<uint64_t> windows{0}, window_bytes{0}, growth_bytes{0}, backlog_bytes{0};
+  RouteTotals routes;
 };
 
 class MemoryShare {

@@ -695,7 +695,7 @@ class Session {
   bool drain_notice_due_ = false;  // calls to our own node have begun since Drain
   bool answer_due_ = false;        // our answer to its drain has to wait until our calls have left
   RateLimit broken_streams_;
-  HeldBytes held_{pool_.budget() / kSmallCallsPerBudget};
+  HeldBytes held_{pool_.budget() / kSmallCallsPerBudget, config_.memory->routes};
   absl::flat_hash_map<const HandlerEntry*, uint32_t> lingering_;  // see ServerMux::lingers
   // Calls that the peer has cancelled since the last pruning, while messages waited.
   absl::flat_hash_set<uint64_t> cancelled_by_peer_;

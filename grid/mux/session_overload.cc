@@ -58,8 +58,13 @@ std::optional<Overdraft> Session::AdmitBytes(const HandlerEntry* route, Overdraf
   size_t room = (lags ? kRoomPerLaggingByte : MemoryShare::kRoomPerRouteByte) * held.bytes +
                 MemoryShare::kRoomPerRouteByte * pending;
   // Require less free memory for a light peer, so that another peer's sick routes don't block it.
-  if (!lags && held_.total() + pending <= pool_.budget() / kLightPeersPerBudget)
-    room = std::min(room, more + pool_.budget() / kReservesPerBudget);
+  // The route must be light too, or make progress, because many light peers may fill one hung route.
+  const size_t light = pool_.budget() / kLightPeersPerBudget;
+  if (!lags && held_.total() + pending <= light) {
+    const RouteTotals::Total all = config_.memory->routes.Of(route);
+    if (all.bytes <= light || all.reached > now_ - kLingerAfter)
+      room = std::min(room, more + pool_.budget() / kReservesPerBudget);
+  }
   return pool_.InUse() + room <= MemoryShare::AdmissionLimit(pool_);
 }
 
