@@ -7,7 +7,8 @@
 // if each has its handler's largest response. Belongs to one Link.
 //
 // The calls of a burst reach the scheduler before their first response shows the backlog.
-// Link::HoldScheduledCalls therefore withdraws those that have not started.
+// Link::HoldScheduledCalls therefore withdraws those that have not started, and workers hand them back
+// (WorkerResponses).
 #ifndef GRID_GRID_RUNTIME_LINK_HELD_CALLS_H_
 #define GRID_GRID_RUNTIME_LINK_HELD_CALLS_H_
 
@@ -28,9 +29,13 @@ class HeldCalls {
   explicit HeldCalls(const Session& session) : session_(session) {}
 
   bool empty() const { return calls_.empty(); }
+  bool IsFull() const { return session_.has_backlog() && session_.RoomForResponses() == 0; }
+  static bool MayWait(const HandlerEntry& entry, Priority priority) {
+    return priority != Priority::kControl && !entry.id.ordered();
+  }
   bool Holds(const WorkerTask& call) const { return places_.contains(&call); }
   bool MustWait(const HandlerEntry& entry, Priority priority) const {
-    return (!empty() || IsFull()) && priority != Priority::kControl && !entry.id.ordered() &&
+    return (!empty() || IsFull()) && MayWait(entry, priority) &&
            session_.LargestResponseOf(entry) != 0;
   }
   // True once when the room is used up, and again only after all held calls have left.
@@ -49,8 +54,6 @@ class HeldCalls {
  private:
   using Calls =
       std::multimap<std::pair<OutputQueue::Class, TimePoint>, std::unique_ptr<WorkerTask>>;
-
-  bool IsFull() const { return session_.has_backlog() && session_.RoomForResponses() == 0; }
 
   const Session& session_;
   Calls calls_;

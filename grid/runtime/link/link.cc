@@ -157,6 +157,7 @@ void Link::EndEvent(bool last) {
   if (!held_.empty()) StartHeldCalls();
   RunReady();
   in_event_ = false;
+  if (!worker_responses_.empty() && !held_.IsFull()) worker_responses_.Clear();
   if (!for_workers_.empty()) {
     dispatcher_ != nullptr ? dispatcher_->Submit(for_workers_, now_, alone_)
                            : context_.workers->Submit(for_workers_);
@@ -796,6 +797,14 @@ void Link::StartHeldCalls() {
       RunningCall::StartHeld(std::move(call));
     }
   }
+}
+
+void Link::TakeBack(std::unique_ptr<WorkerTask> call) {
+  const HandlerEntry& entry = *call->demand().entry;
+  if (held_.MustWait(entry, call->demand().priority)) return held_.Hold(std::move(call));
+  // Let the route run until its next large response, or the call would come back at once.
+  worker_responses_.Forget(entry);
+  Schedule(std::move(call));
 }
 
 // The calls of a burst reach the scheduler before their first response shows the backlog.

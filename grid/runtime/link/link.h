@@ -14,6 +14,7 @@
 #ifndef GRID_GRID_RUNTIME_LINK_LINK_H_
 #define GRID_GRID_RUNTIME_LINK_LINK_H_
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -39,6 +40,7 @@
 #include "grid/runtime/link/manager_context.h"
 #include "grid/runtime/link/payload_compressor.h"
 #include "grid/runtime/link/task_queue.h"
+#include "grid/runtime/link/worker_responses.h"
 #include "grid/runtime/scheduler/worker_pool.h"
 #include "grid/transport/transport.h"
 #include "handlers/completion.h"
@@ -116,6 +118,9 @@ class Link final : public std::enable_shared_from_this<Link>,
 
   // Submits `task` to the scheduler at the end of the present event.
   void Schedule(std::unique_ptr<WorkerTask> task) { for_workers_.push_back(std::move(task)); }
+  WorkerResponses& worker_responses() { return worker_responses_; }
+  // Holds a call that a worker has handed back, or schedules it again.
+  void TakeBack(std::unique_ptr<WorkerTask> call);
   // Takes back a call that is deferred, held, or waits in the scheduler. Null for any other.
   std::unique_ptr<WorkerTask> Withdraw(WorkerTask& task);
   // Counts a call whose handler will not run, and returns its error.
@@ -246,6 +251,7 @@ class Link final : public std::enable_shared_from_this<Link>,
 
   SessionCounters counters_;
   Session session_;
+  WorkerResponses worker_responses_;
   HeldCalls held_;
   HeldCalls deferred_{session_};
   bool defers_ = false;

@@ -16,14 +16,19 @@ std::unique_ptr<RunningCall> AsCall(std::unique_ptr<WorkerTask> task) {
 
 }  // namespace
 
-// Takes a call that has got its permit back to the I/O thread.
+// Takes a call back to the I/O thread: with its permit, or because a worker has handed it back.
 class RunningCall::StartTask final : public LinkTask {
  public:
   explicit StartTask(std::unique_ptr<RunningCall> call) : call_(std::move(call)) {}
 
   void Run(Link& link) override {
-    if (!call_->context_.cancelled()) return StartOnLoop(std::move(call_));
-    call_->shed_ = ShedFor(call_->context_.cancellation());
+    if (call_->context_.cancelled()) {
+      call_->shed_ = ShedFor(call_->context_.cancellation());
+      return call_->Run(link);
+    }
+    if (!std::exchange(call_->handed_back_, false)) return StartOnLoop(std::move(call_));
+    if (call_->use_ == nullptr) return link.TakeBack(std::move(call_));
+    call_->shed_ = Shed::kHandlerRemoved;
     call_->Run(link);
   }
 
@@ -156,16 +161,26 @@ absl::StatusOr<Buffer> RunningCall::RunFunction() {
 }
 
 void RunningCall::RunOnWorker(const Permit& permit) {
+  WorkerResponses& responses = link_.worker_responses();
+  if (!responses.empty() && HeldCalls::MayWait(entry(), demand().priority) &&
+      responses.WantsBack(entry(), link_.pool())) [[unlikely]] {
+    handed_back_ = permit.unused = true;
+    return;
+  }
   has_permit_.store(true, std::memory_order_relaxed);
   // The worker may have read the clock just before the call arrived.
   context_.set_queue_time(std::max(permit.started - context_.received(), Duration(0)));
   if (entry().run_on == RunOn::kIoThread) return permit_.Hold(*link_.context().workers, permit);
   End(RunFunction());
+  if (!result_.ok()) return;
+  const size_t bytes =
+      result_->size() + (result_->has_attachment() ? result_->attachment().size() : 0);
+  if (bytes >= SplitSize::kLeast) responses.Add(entry(), bytes, link_.pool());
 }
 
 void RunningCall::PassOn(std::unique_ptr<WorkerTask> self) {
   std::unique_ptr<RunningCall> call = AsCall(std::move(self));
-  if (entry().run_on == RunOn::kIoThread) {
+  if (entry().run_on == RunOn::kIoThread || handed_back_) {
     return link_.PostOrJoinEvent(std::make_unique<StartTask>(std::move(call)));
   }
   if (!TryAnswerDirectly()) PostToLink(std::move(call));

@@ -114,6 +114,7 @@ class RunningCall final : public RunningRequest,
   Overdraft overdraft_ = Overdraft::kRefused;         // for decompressing payload_
   CompressionFault fault_ = CompressionFault::kNone;  // of payload_
   std::optional<Shed> shed_;                          // the handler has not run
+  bool handed_back_ = false;                          // see WorkerResponses
   // Loop thread only.
   bool in_callback_ = false;
   bool reply_given_out_ = false;

@@ -495,7 +495,8 @@ Permit Scheduler::Start(Flow& flow, const Demand& demand, size_t waiting, TimePo
 void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
   Flow& flow = *permit.flow;
   Route& route = flow.route;
-  const Duration took = now - permit.started;
+  // Count the usual time for an unused permit, so that a slow handler does not look short.
+  const Duration took = permit.unused ? permit.expected : now - permit.started;
   route.times.Add(took, now);
   flow.times.Add(took, now);
   HandlerLoad& handler = route.handler;
@@ -517,7 +518,7 @@ void Scheduler::Finish(const Permit& permit, TimePoint now, Duration cpu) {
     flow.usual =
         flow.times.has_enough() ? std::min(flow.usual, flow.times.mean()) : flow.times.mean();
     route.load.OnEnd(
-        {permit.batch, permit.running, permit.started, permit.deadline, permit.timeout, flow.usual},
+        {permit.batch, permit.running, now - took, permit.deadline, permit.timeout, flow.usual},
         route.running, now);
     // A handler that is known to compute has its limit before a burst can take all idle threads.
     if (2 * cpu > took)

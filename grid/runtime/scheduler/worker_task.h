@@ -44,9 +44,10 @@ struct Permit {
   size_t running = 0;  // calls of its route, including itself
   uint32_t batch = 0;  // of its handler's RouteLoad
   bool in_reserve = false;
-  bool alone = false;        // no other call of its handler ran, on any subroute
-  bool runs_inline = false;  // on an I/O thread, in the place of a worker
-  Duration expected = {};    // the mean time of its handler's calls
+  bool alone = false;           // no other call of its handler ran, on any subroute
+  bool runs_inline = false;     // on an I/O thread, in the place of a worker
+  Duration expected = {};       // the mean time of its handler's calls
+  mutable bool unused = false;  // set by a task that has not run its handler
 };
 
 class WorkerTask : public scheduling::ListHook {
