@@ -22,14 +22,19 @@ namespace {
 // Lives as long as the process.
 class Background {
  public:
-  void Run(absl::AnyInvocable<void()> function) {
+  void Run(absl::AnyInvocable<void()> function, bool may_run_here) {
     std::unique_lock lock(mutex_);
-    waiting_.push_back(std::move(function));
-    const bool needs_thread = idle_ < waiting_.size() && threads_ < max_threads_;
-    // Without a new thread, the function waits for an existing or a later one.
-    if (needs_thread &&
-        CreateThreads([this] { NamedThread("grid-background", [this] { Work(); }).detach(); }).ok())
+    const bool needs_thread = idle_ <= waiting_.size() && threads_ < max_threads_;
+    if (needs_thread && CreateThreads([this] {
+                          NamedThread("grid-background", [this] { Work(); }).detach();
+                        }).ok()) {
       ++threads_;
+    } else if (needs_thread && may_run_here) {
+      lock.unlock();
+      return RunCallback(nullptr, function);
+    }
+    // Without a new thread, the function waits for an existing or a later one.
+    waiting_.push_back(std::move(function));
     const bool stranded = threads_ == 0 && waiting_.size() == 1;
     lock.unlock();
     if (stranded)
@@ -78,6 +83,12 @@ Background& Here() {
 
 }  // namespace
 
-void RunInBackground(absl::AnyInvocable<void()> function) { Here().Run(std::move(function)); }
+void RunInBackground(absl::AnyInvocable<void()> function) {
+  Here().Run(std::move(function), /*may_run_here=*/false);
+}
+
+void RunInBackgroundOrHere(absl::AnyInvocable<void()> function) {
+  Here().Run(std::move(function), /*may_run_here=*/true);
+}
 
 }  // namespace grid::internal

@@ -12,6 +12,8 @@ namespace grid::internal {
 
 // The function may block; further ones then get threads of their own, up to one for each core.
 void RunInBackground(absl::AnyInvocable<void()> function);
+// The same, but inside this call if no thread can start. For warnings, which may be about that limit.
+void RunInBackgroundOrHere(absl::AnyInvocable<void()> function);
 
 }  // namespace grid::internal
 

@@ -104,7 +104,7 @@ void IoLoops::LogSaturation(size_t index) const {
   std::string line = absl::StrCat(SaturationWarning(), " (thread ", index, " has used at least ",
                                   100 * Saturation::kBusy, " % of a core for ",
                                   Saturation::kLogAfterSeconds, " s)");
-  internal::RunInBackground(
+  internal::RunInBackgroundOrHere(
       [log = log_, line = std::move(line)] { log->Log(LogLevel::kWarning, line); });
 }
 
@@ -170,7 +170,7 @@ void IoLoops::LogBlocked(const IoLoop& loop) const {
       "a sleep",
       i < size() && owned_.empty() ? ", and check that a thread runs its io_context" : "");
   // Log on another thread: the loop may be blocked inside the log, and the caller must not wait too.
-  internal::RunInBackground(
+  internal::RunInBackgroundOrHere(
       [log = log_, line = std::move(line)] { log->Log(LogLevel::kError, line); });
 }
 

@@ -458,7 +458,7 @@ void WorkerPool::Monitor() {
     for (Worker& worker : ended) worker.thread.join();
     if (!trouble.empty() && Clock::now() >= quiet_until) {
       // Log on another thread, because a log that blocks must not stop the watchdog.
-      internal::RunInBackground(
+      internal::RunInBackgroundOrHere(
           [log = options_.log, trouble] { log->Log(LogLevel::kWarning, trouble); });
       quiet_until = Clock::now() + kWarnEvery;
     }

@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <cstdlib>
 #include <deque>
 #include <functional>
 #include <future>
@@ -277,6 +278,24 @@ TEST(ThreadLimit, AHungHandlerLeavesAReserveAndThePoolGrowsAgainOnceTheLimitIsLi
   while (hung < 120) std::this_thread::yield();
   disk.set_value();
   pool.Stop();
+}
+
+// In a new process, which has no background thread yet.
+TEST(ThreadLimit, WarningArrivesWithoutANewThread) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  const auto exhaust = [] {
+    const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+    WorkerPool pool({.scheduler = {.threads = kWorkers, .max_threads = 512}, .log = log});
+    pool.Start();
+    std::promise<void> disk;
+    const std::shared_future<void> responds = disk.get_future();
+    const live::RefusedThreads refused;
+    for (int i = 0; i < 60; ++i) Submit(pool, [responds] { responds.wait(); });
+    for (int i = 0; i < 6'000 && log->Count("wait for a worker thread") == 0; ++i)
+      responds.wait_for(std::chrono::milliseconds(10));
+    std::_Exit(log->Count("wait for a worker thread") > 0 ? 0 : 1);
+  };
+  EXPECT_EXIT(exhaust(), ::testing::ExitedWithCode(0), "");
 }
 
 TEST(ThreadLimit, StartReturnsAnError) {
