@@ -6,16 +6,29 @@
 #include <utility>
 #include <vector>
 
+#include "absl/base/thread_annotations.h"
 #include "handlers/delivery.h"
 
 namespace grid {
+namespace {
+
+std::mutex fork_mutex;
+void BeginFork() ABSL_NO_THREAD_SAFETY_ANALYSIS { fork_mutex.lock(); }
+void EndFork() ABSL_NO_THREAD_SAFETY_ANALYSIS { fork_mutex.unlock(); }
+
+}  // namespace
 
 std::atomic<uint32_t> ProcessMark::generation_{1};
 
-void ProcessMark::OnFork() { generation_.fetch_add(1, std::memory_order_relaxed); }
+void ProcessMark::OnFork() {
+  EndFork();
+  generation_.fetch_add(1, std::memory_order_relaxed);
+}
+
+std::unique_lock<std::mutex> ProcessMark::DelayForks() { return std::unique_lock(fork_mutex); }
 
 void ProcessMark::Set() {
-  [[maybe_unused]] static const int registered = pthread_atfork(nullptr, nullptr, OnFork);
+  [[maybe_unused]] static const int registered = pthread_atfork(BeginFork, EndFork, OnFork);
   made_.store(generation_.load(std::memory_order_relaxed), std::memory_order_relaxed);
 }
 

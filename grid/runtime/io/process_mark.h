@@ -12,6 +12,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <mutex>
 
 #include "absl/status/status.h"
 
@@ -22,6 +23,9 @@ class ProcessMark {
   // Marks the present process as the owner.
   void Set();
   bool is_set() const { return made_.load(std::memory_order_relaxed) != 0; }
+  // A fork waits while this is held, so that the child inherits none of the locks taken inside it.
+  // Some mark must have been set before.
+  static std::unique_lock<std::mutex> DelayForks();
   // True in a child that was forked since Set. Any thread; costs two loads, and no system call.
   bool Inherited() const {
     const uint32_t made = made_.load(std::memory_order_relaxed);

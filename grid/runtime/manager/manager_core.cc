@@ -185,15 +185,19 @@ absl::Status ManagerCore::Watch() {
 }
 
 Duration ManagerCore::RunWatchdog() {
-  context_.loops->CheckBlocked(std::chrono::steady_clock::now());
   const StartFailure failure = start_failure_;
+  // Keep forks out, because a manager that has not started belongs to the child too.
+  const auto no_fork =
+      failure != StartFailure::kNone ? ProcessMark::DelayForks() : std::unique_lock<std::mutex>();
+  context_.loops->CheckBlocked(std::chrono::steady_clock::now());
   if (failure == StartFailure::kNone) return IoLoops::kWatchInterval;
   std::unique_lock lock(mutex_);
   const PeerList peers = AllPeers();
   lock.unlock();
   TimePoint next = context_.clock->Now() + IoLoops::kWatchInterval;
   for (const auto& peer : peers)
-    next = std::min(next, peer->EndDueWaiters(/*all=*/failure == StartFailure::kFinal));
+    next = std::min(
+        next, peer->EndDueWaiters(/*started=*/false, /*all=*/failure == StartFailure::kFinal));
   return next - context_.clock->Now();
 }
 

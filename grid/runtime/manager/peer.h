@@ -245,8 +245,9 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void EndWaiter(uint64_t number, const absl::Status& why);
   bool HasWaiters() const;
   // Ends the waiting calls whose time is up, and returns the next deadline. `all`: fails every one,
-  // because the manager can't start. Any thread.
-  TimePoint EndDueWaiters(bool all = false);
+  // because the manager can't start. Unless it has `started`, a pause before a retry lasts until the
+  // call's deadline. Any thread.
+  TimePoint EndDueWaiters(bool started = true, bool all = false);
   LastCalls& last_calls() { return last_calls_; }
   // Adds to the retry budget.
   void CountRetriable() { retriable_calls_.fetch_add(1, std::memory_order_relaxed); }

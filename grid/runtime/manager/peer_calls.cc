@@ -596,11 +596,19 @@ bool Peer::HasWaiters() const {
   return waiters_.line().size() > 0;
 }
 
-TimePoint Peer::EndDueWaiters(bool all) {
+TimePoint Peer::EndDueWaiters(bool started, bool all) {
   const TimePoint now = context_.clock->Now();
   std::unique_lock lock(mutex_);
-  std::vector<Waiter> due = all ? waiters_.TakeAll() : waiters_.TakeDue(now);
-  const TimePoint next = waiters_.line().next_deadline();
+  TimePoint next = TimePoint::max();
+  // After a failed Start, let a retried call wait for a repeated one instead of using up its attempts.
+  const auto ends = [&](const Waiter& waiter) {
+    const TimePoint end = waiter.pauses ? waiter.call.deadline : waiter.until;
+    if (all || end <= now) return true;
+    next = std::min(next, end);
+    return false;
+  };
+  std::vector<Waiter> due = started ? waiters_.TakeDue(now) : waiters_.TakeIf(ends);
+  if (started) next = waiters_.line().next_deadline();
   if (due.empty()) return next;
   const absl::Status why = NotSent(absl::Status(
       all ? absl::StatusCode::kFailedPrecondition : absl::StatusCode::kDeadlineExceeded,
@@ -608,7 +616,7 @@ TimePoint Peer::EndDueWaiters(bool all) {
                    last_error_.empty() ? context_.loops->StartFailure() : ": ", last_error_)));
   lock.unlock();
   for (Waiter& waiter : due)
-    waiter.pauses && !all ? waiter.ready(std::shared_ptr<Link>()) : waiter.ready(why);
+    waiter.pauses&& started ? waiter.ready(std::shared_ptr<Link>()) : waiter.ready(why);
   return next;
 }
 

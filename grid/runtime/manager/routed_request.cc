@@ -257,7 +257,8 @@ void RoutedRequest::Resume(const absl::Status& why) {
   // If the peer was removed, a group has others.
   if (why.ok() || absl::IsCancelled(why) || route_->is_group()) return BeginRound();
   std::lock_guard lock(mutex_);
-  Fail(error_);
+  // These two name a failed Start, which the last attempt may have preceded.
+  Fail(absl::IsDeadlineExceeded(why) || absl::IsFailedPrecondition(why) ? why : error_);
 }
 
 void RoutedRequest::Cancel() {

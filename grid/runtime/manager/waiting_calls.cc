@@ -57,6 +57,7 @@ absl::StatusOr<uint64_t> WaitingCalls::Add(TimePoint until, WaitingCall waiter) 
                                                        : " (half of max_buffered_bytes)"));
   }
   RoomOf(waiter).bytes += CountedBytes(waiter);
+  waiter.until = until;
   return line_.Add(until, std::move(waiter));
 }
 

@@ -56,6 +56,7 @@ struct WaitingCall {
   bool awaits_first_dial = false;  // and fails with it
   bool demands = false;            // it is a call of the program
   TimePoint since = {};
+  TimePoint until = {};  // set by WaitingCalls::Add
 };
 
 class WaitingCalls {

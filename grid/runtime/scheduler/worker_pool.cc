@@ -8,6 +8,7 @@
 #include <array>
 #include <boost/asio/post.hpp>
 #include <map>
+#include <memory>
 #include <string_view>
 #include <utility>
 
@@ -96,6 +97,7 @@ WorkerPool::WorkerPool(WorkerPoolOptions options)
 WorkerPool::~WorkerPool() { Stop(); }
 
 void WorkerPool::Start() {
+  ForgetInheritedMonitor();
   if (options_.executor) return;
   std::lock_guard lock(mutex_);
   AddSpares(options_.scheduler.threads);
@@ -104,6 +106,7 @@ void WorkerPool::Start() {
 }
 
 void WorkerPool::SetWatchdog(std::function<Duration()> check) {
+  ForgetInheritedMonitor();
   std::lock_guard lock(mutex_);
   watchdog_ = std::move(check);
   watchdog_due_ = true;
@@ -111,8 +114,19 @@ void WorkerPool::SetWatchdog(std::function<Duration()> check) {
   watch_.notify_one();
 }
 
+// After a failed start only the monitor runs, and the program may still fork. The child lacks that thread,
+// so it replaces the objects that the thread was using, without their destructors.
+void WorkerPool::ForgetInheritedMonitor() {
+  if (!monitor_process_.Inherited()) return;
+  monitor_process_.Set();
+  std::construct_at(&monitor_);
+  std::construct_at(&watch_);
+  std::construct_at(&mutex_);
+}
+
 void WorkerPool::StartMonitor() {
   if (stopping_ || monitor_.joinable()) return;
+  monitor_process_.Set();
   monitor_ = internal::NamedThread("grid-monitor", [this] { Monitor(); });
 }
 
@@ -553,6 +567,7 @@ std::string WorkerPool::AddWorkers() {
 // --- The end ---
 
 void WorkerPool::Stop() {
+  ForgetInheritedMonitor();
   {
     std::lock_guard lock(mutex_);
     stopping_ = true;

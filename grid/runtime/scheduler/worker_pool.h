@@ -54,6 +54,7 @@
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
+#include "grid/runtime/io/process_mark.h"
 #include "grid/runtime/scheduler/scheduler.h"
 
 namespace grid {
@@ -192,6 +193,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   void Watch() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (!std::exchange(watching_, true)) watch_.notify_one();
   }
+  void ForgetInheritedMonitor();
   void StartMonitor() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Monitor();
   void ObserveCpu(std::unique_lock<std::mutex>& lock)
@@ -222,6 +224,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   std::vector<Loan*> lent_ ABSL_GUARDED_BY(mutex_);  // those that were not recalled
 
   std::thread monitor_;
+  ProcessMark monitor_process_;
   std::condition_variable watch_;
   bool watching_ ABSL_GUARDED_BY(mutex_) = false;  // tasks wait: the monitor looks again and again
   uint64_t looks_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -291,6 +291,20 @@ TEST_F(ForkThreads, Manager_ThatWasNotStarted_IsTheChilds) {
   EXPECT_EQ(use(), 0) << "and the parent's own";
 }
 
+TEST_F(ForkThreads, ChildStopsAManagerWhoseStartHasFailed) {
+  ManagerOptions options{.client = true};
+  options.tls.ca_file = "absent.pem";
+  Manager manager(options);
+  ASSERT_TRUE(manager.AddPeer(pair_.peer.host()).ok());
+  ASSERT_FALSE(manager.Start().ok());
+  manager.Connection(pair_.peer.host()).WaitConnected(60s, [](const absl::Status&) {});
+  const auto stop = [&] {
+    manager.Stop();
+    return 0;
+  };
+  EXPECT_EQ(InChild(stop), 0);
+}
+
 // As Asio has it: with notify_fork the child's io_context works, and here holds a Manager's.
 TEST_F(ForkThreads, Child_ThatGoesOnWithTheLoop_LeavesTheConnectionAlone) {
   asio::io_context io;

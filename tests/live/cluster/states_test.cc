@@ -254,6 +254,26 @@ TEST(StatesTest, RepeatedStartServesAWaitingCall) {
   EXPECT_EQ(Outcome(std::move(call)), absl::OkStatus());
 }
 
+TEST(StatesTest, RetriedCallAwaitsARepeatedStartUntilItsDeadline) {
+  const live::TestCertificates certificates("states");
+  const std::string late = certificates.ca_file() + ".late";
+  Subject subject;
+  Manager& manager = subject.MakeManager({.tls = {.ca_file = late}});
+  EXPECT_FALSE(manager.Start().ok());
+  const auto call = [&](std::chrono::milliseconds timeout) {
+    return kEcho.Call(subject.peer(), 1, {.timeout = timeout, .retry = {.attempts = 2}},
+                      use_future);
+  };
+  auto patient = call(std::chrono::minutes(1));
+  const absl::Status expired = Outcome(call(std::chrono::seconds(1)));
+  EXPECT_TRUE(absl::IsDeadlineExceeded(expired)) << expired;
+  EXPECT_THAT(expired.ToString(), HasSubstr(late));
+  EXPECT_EQ(patient.wait_for(std::chrono::seconds(0)), std::future_status::timeout);
+  std::filesystem::copy_file(certificates.ca_file(), late);
+  EXPECT_EQ(manager.Start(), absl::OkStatus());
+  EXPECT_THAT(Outcome(std::move(patient)).ToString(), ::testing::Not(HasSubstr(late)));
+}
+
 TEST(StatesTest, AccessorWithoutItsComponentNamesHasDirectory) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
   EXPECT_DEATH(Subject().MakeNode().actors(), "before Start; check Node::HasDirectory");
