@@ -143,6 +143,10 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void LiftEpochs(uint64_t fence, Completion<absl::Status> completion);
   void Release(const std::shared_ptr<Resident>& resident, const absl::Status& why);
   void OnEnded(const std::shared_ptr<Resident>& resident, const absl::Status& why);
+  // The same once the directory has the mark "started" of an actor with Kind::revive, because other hosts
+  // revive a name that ends without it. `unmarked` may be null.
+  void OnEndedAfterMark(const std::shared_ptr<Resident>& resident, const absl::Status& why,
+                        const std::shared_ptr<Cancellation>& unmarked);
   void OnReleased(const Resident& resident);
   void OnSubscriptionEnded(const std::shared_ptr<Resident>& resident);
   std::shared_ptr<Resident> Find(const Name& name, uint64_t epoch) const;
