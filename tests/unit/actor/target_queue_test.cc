@@ -112,6 +112,21 @@ class TargetQueueTest : public ::testing::Test, private QueueResources {
   uint64_t Random() override { return uint64_t{1} << 63; }
 };
 
+TEST_F(TargetQueueTest, FullConnectionUsesNoAttemptAfterAQuickRestart) {
+  Locate("a", 1);
+  EXPECT_EQ(Send({1}), "send 1;");
+  Lose();
+  EXPECT_EQ(Fails(1, Moved()), "look up;");
+  Locate("b", 2);
+  EXPECT_EQ(LookedUp(), "send 1;");
+  for (int i = 0; i < 10; ++i) {
+    ASSERT_EQ(Fails(1, WithDelivery(absl::ResourceExhaustedError("max_output_bytes"),
+                                    Delivery::kRejected)),
+              "");
+    ASSERT_EQ(After(std::chrono::seconds(2)), "send 1;");
+  }
+}
+
 TEST_F(TargetQueueTest, OneStartServesAllMessages_AndTheyLeaveInOrder) {
   starts_ = true;
   EXPECT_EQ(Send({1, 2}), "look up;");
