@@ -20,7 +20,7 @@ else()
 endif()
 
 # A program that uses only a Manager links nothing of what stands on it.
-grid_glob(cluster_sources actor/*.cc directory/*.cc discovery/*.cc membership/*.cc node/*.cc node*.cc service.cc)
+grid_glob(cluster_sources actor/*.cc directory/*.cc discovery/*.cc membership/*.cc node/*.cc node*.cc)
 list(REMOVE_DUPLICATES cluster_sources)
 list(FILTER cluster_sources EXCLUDE REGEX "/grid/(admin|settings)/")
 list(REMOVE_ITEM sources ${cluster_sources})

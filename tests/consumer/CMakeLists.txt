@@ -52,6 +52,6 @@ if(TARGET grid::protoc-gen-grid)
   add_executable(with_interface interface.cc)
   target_compile_options(with_interface PRIVATE -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror)
   # Without PRIVATE, as old projects do.
-  target_link_libraries(with_interface grid::grid)
+  target_link_libraries(with_interface grid::rpc)
   grid_generate(with_interface protos/shop/cart.proto protos/shop/item.proto IMPORT_DIRS protos)
 endif()

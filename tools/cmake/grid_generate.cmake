@@ -1,7 +1,7 @@
 # grid_generate(<target> <file.proto>... [IMPORT_DIRS <dir>...] [ACTORS])
 #
 # Has protoc write FILE.pb.h, FILE.pb.cc and FILE.grid.h for each file, and adds them and libprotobuf to the
-# target, which must be one of the same folder. Link grid::grid or grid::grid_shared as well.
+# target, which must be one of the same folder. Link grid::rpc, grid::grid or grid::grid_shared as well.
 #
 #   grid_generate(server shop/cart.proto)          #include "shop/cart.grid.h"
 #
