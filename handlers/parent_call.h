@@ -65,7 +65,8 @@ class ParentCall {
 namespace internal {
 // The wire rounds a timeout up to whole milliseconds, and so adds at most this excess.
 inline constexpr uint16_t kMaxExcessUs = 1000;
-// The deadline for nested calls. With the excess, a circle of quick hops would never expire.
+// Returns the deadline for nested calls: `deadline` less the time that rounding may have added.
+// Otherwise each hop would regain that time, and a cycle of quick calls would never expire.
 inline Inheritance::TimePoint WithoutExcess(Inheritance::TimePoint deadline, uint16_t excess_us) {
   if (deadline == Inheritance::TimePoint::max()) return deadline;
   return deadline - std::chrono::microseconds(excess_us);

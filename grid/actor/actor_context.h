@@ -61,7 +61,8 @@ template <typename Function>
 concept TimerWithResult = CoroutineOf<Function, ActorContext&> ||
     HasStatus<std::invoke_result_t<Function&, ActorContext&>>;
 
-// These log a result that no caller receives as `event`, if it is an error.
+// These functions log the error of a timer or subscriber, because no caller receives its result.
+// `event` names the failure in the log.
 void LogIfError(ActorContext& context, const char* event, const absl::Status& status);
 template <typename Result>
 boost::asio::awaitable<void> AwaitAndLog(ActorContext& context, const char* event,

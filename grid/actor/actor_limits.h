@@ -16,8 +16,9 @@ struct ActorLimits {
   size_t max_waiting_calls = 10'000;  // of these, the ones that wait for a target
   size_t max_targets = 100'000;       // of one message
   size_t max_fan_out = 64;            // members that one message is in flight to, at a time
-  // Distinct selectors and shared names that are watched. Further plain Under selectors share feeds of
-  // changes, and so many of them refresh at once after a failover. Others are looked up for each use.
+  // The most distinct selectors and shared names that have their own watch. Beyond this limit,
+  // plain Under selectors share feeds of changes, and all others are looked up for each use. It
+  // also limits how many selectors on feeds refresh at once in the background after a failover.
   size_t max_handles = 1'000;
   // Outcomes kept to answer repeated calls (CallPolicy::deduplicate), and their bytes.
   size_t max_remembered = 100'000;

@@ -175,6 +175,8 @@ struct Kind {
   // restarts. It stays down after a deliberate stop or its idle timeout, unless a failure coincides, and
   // after too many exceptions. The hosts keep the names in memory, so one of them must remain. This needs
   // Activation::OnCall and exclusive names.
+  // An actor may also stay down if it loses its lease while its member stays registered, and ends
+  // more than about half a second after the removal of its name.
   bool revive = false;
 
   // kInvalidArgument names the field.

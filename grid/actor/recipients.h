@@ -88,7 +88,7 @@ class Recipients {
     return none;
   }
 
-  // Without a core, these are the defaults.
+  // The handle's settings. A handle from Refusing, or with a null `core`, returns default values.
   const Selector& selector() const;
   const Routing& routing() const;
   const CallPolicy& policy() const;

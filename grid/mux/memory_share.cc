@@ -24,7 +24,9 @@ constexpr Fraction kAllGrowth{1, 2}, kAllGrowthAtOpen{1, 4};  // of the free mem
 constexpr Fraction kOneGrowth{1, 2};  // of the growth that other windows have left
 constexpr Fraction kAllFloors{3, 4};  // of the free memory
 constexpr Fraction kConnectionFloors{2, 1}, kConnectionFloorsAtOpen{3, 2};  // of max_window_bytes
-constexpr Fraction kOneFloor{1, 32};  // of the room for floors that other windows have left
+// A busy window may grow to its floor even if idle windows hold all growth. The floor is this
+// fraction of the bytes that the other windows leave below kAllFloors and kConnectionFloors.
+constexpr Fraction kOneFloor{1, 32};
 // An even share of the free memory leaves room for this many further windows.
 constexpr uint64_t kFutureWindows = 256;
 

@@ -14,8 +14,8 @@ constexpr size_t kShareOfFree = 4;
 constexpr std::chrono::seconds kLingerAfter{1};
 // As MemoryShare::kRoomPerRouteByte, for the bytes of a route that lags by kLingerAfter or more.
 constexpr size_t kRoomPerLaggingByte = 128;
-// A peer is light while it holds no more than one of so many parts of the budget. That is about its
-// share beside one peer that uses its whole share.
+// A peer is light while it holds at most the budget divided by this number. That is about the share
+// that remains for it when one other peer holds its whole share.
 constexpr size_t kLightPeersPerBudget = 6;
 // Large payloads of light peers leave one of so many parts of the budget for the routes with few bytes.
 constexpr size_t kReservesPerBudget = 8;

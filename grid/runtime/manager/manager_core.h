@@ -110,9 +110,10 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // Runs the watchdog now, and then regularly. It logs blocked threads, and after a failed start it
   // ends the waiting calls, which have no I/O thread for their timers. Does nothing on a virtual clock.
   absl::Status Watch();
-  // Lets later errors name `why`. Calls wait for a repeated Start until their deadline, unless it can't
-  // succeed. Does nothing once the manager has started or stopped.
   enum class StartFailure { kNone, kRepeatable, kFinal };
+  // Records a failed Start, so that the errors of later calls include `why`. After kRepeatable,
+  // waiting calls wait for another Start until their deadline. After kFinal, they fail. Does
+  // nothing once the manager has started or stopped.
   void NoteFailedStart(const absl::Status& why, StartFailure kind);
   bool start_failed() const { return start_failure_ != StartFailure::kNone; }
 

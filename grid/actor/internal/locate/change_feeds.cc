@@ -193,7 +193,8 @@ void ChangeFeeds::CheckLater() {
 void ChangeFeeds::Check() {
   std::unique_lock lock(mutex_);
   if (directory_ == nullptr) return;
-  // Probe, because the feeds report no return of a directory that was only silent.
+  // Send a lookup to learn whether the directory responds again. If it was only silent, the feeds
+  // stay open and report no event when it recovers.
   if (unavailable_)
     return directory_->Resolve(Selector(), kSelectorLookupTimeout,
                                Callback(&ChangeFeeds::OnProbed));

@@ -126,7 +126,8 @@ class RevivalTable {
   std::set<std::pair<TimePoint, Name>> ended_, waiting_;  // by Record::time
   std::map<uint64_t, Name> lost_;
   uint64_t losses_ = 0;
-  TimePoint examined_ = TimePoint::min();  // the removals until then have had a lookup
+  // For each name that was removed up to this time, its member's session has been looked up.
+  TimePoint examined_ = TimePoint::min();
   size_t requests_ = 0, other_starts_ = 0;
   TimePoint progress_ = TimePoint::min();  // when another node last began to start a waiting name
 };
