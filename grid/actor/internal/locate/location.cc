@@ -549,13 +549,11 @@ void Location::RemoveMissing(const Candidate& candidate, TargetFate fate) {
   if (candidate.single_use && fate == TargetFate::kEnded) return;
   // Its name may have a later registration that the watch has not reported. But don't wait for an
   // unavailable directory to confirm that a single-use name has ended during a gap.
-  if (!d.tracks_missing) {
+  const bool may_run = fate == TargetFate::kRegisteredAgain ||
+                       (fate == TargetFate::kUnknown && missing.listed != nullptr);
+  if (!d.tracks_missing || (may_run && !of_patterns_))
     d.has_all &= d.fed() && !CanRefresh() && candidate.single_use;
-    return;
-  }
-  if (fate == TargetFate::kRegisteredAgain && !of_patterns_ && d.targets.Holders(key.first).empty())
-    d.has_all = false;
-  if (d.missing.emplace(key, missing).second)
+  if (d.tracks_missing && d.missing.emplace(key, missing).second)
     table_->missing().LookUp(weak_from_this(), candidate.target);
 }
 

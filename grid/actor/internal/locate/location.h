@@ -104,7 +104,7 @@ class Location : public std::enable_shared_from_this<Location> {
     if (candidate.left.load(std::memory_order_relaxed)) Rejoin(candidate);
   }
 
-  // For publishers. From now on, a target that its member no longer has leaves the list complete. It is
+  // For publishers. From now on, a target that has ended at its member leaves the list complete. It is
   // missing until the directory has said whether its name has a later holder.
   void TrackMissing();
   bool IsMissing(const Target& target);
