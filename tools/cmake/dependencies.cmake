@@ -111,6 +111,8 @@ endif()
 # grid_usage: what the public headers ask of those who include them, the library's own files first.
 add_library(grid_usage INTERFACE)
 target_compile_features(grid_usage INTERFACE cxx_std_20)
+# With -flto, g++ warns of a dropped result while it links, and ignores the pragma of dropped_result.h.
+target_link_options(grid_usage INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-error=attribute-warning>)
 target_include_directories(
   grid_usage INTERFACE "$<BUILD_INTERFACE:${grid_header_dir}>"
                        "$<INSTALL_INTERFACE:${GRID_INSTALL_INCLUDEDIR}>"
