@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <boost/asio/io_context.hpp>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -106,6 +107,14 @@ struct Tally {
   absl::Status error;
 };
 
+void Scale(Limits& limits) {
+  for (size_t* limit :
+       {&limits.max_buffered_bytes, &limits.max_output_bytes, &limits.max_message_bytes,
+        &limits.max_payload_bytes, &limits.max_reassembly_bytes, &limits.max_window_bytes}) {
+    *limit /= kScale;
+  }
+}
+
 class LoadRun {
  public:
   LoadRun(const Workload& load, uint64_t seed)
@@ -146,18 +155,10 @@ class LoadRun {
   }
 
   testing::ClusterOptions OptionsFor(uint64_t seed) {
-    const auto scale = [](int, ManagerOptions& options) {
-      Limits& limits = options.limits;
-      for (size_t* limit :
-           {&limits.max_buffered_bytes, &limits.max_output_bytes, &limits.max_message_bytes,
-            &limits.max_payload_bytes, &limits.max_reassembly_bytes, &limits.max_window_bytes}) {
-        *limit /= kScale;
-      }
-    };
     return {.nodes = kFirstCaller + load_.peers + 1,
             .seed = seed,
             .clients = Callers(),
-            .adjust = scale,
+            .adjust = [](int, ManagerOptions& options) { Scale(options.limits); },
             .setup = [this](int node, Manager& manager) { Register(node, manager); }};
   }
 
@@ -329,11 +330,119 @@ class LoadRun {
   testing::Cluster cluster_;
 };
 
+// One server whose workers run only when the test says so, many peers with a burst each, and a healthy peer.
+class Crowd {
+ public:
+  Crowd(uint64_t seed, int peers) : healthy_peer_(peers + 1), cluster_(OptionsFor(seed)) {
+    EXPECT_TRUE(cluster_.StartAll());
+  }
+  ~Crowd() {
+    hung_.clear();
+    RunWithWorkers(seconds(70));
+  }
+
+  // Each peer's puts arrive before their route lags.
+  void CheckHungDisk(size_t size) {
+    const std::string block(size, 'x');
+    for (int peer = 1; peer < healthy_peer_; ++peer) {
+      for (size_t sent = 0; sent < kBudget / 8; sent += size) {
+        cluster_.Peer(peer, kServer)
+            .Subroute("sick")
+            .Request(kRawPut, AsBytes(block), {}, sick_.Begin());
+        cluster_.RunFor(milliseconds(2));
+      }
+    }
+    ExpectHealthyPut((size_t{24} << 20) / kScale);
+  }
+
+  // The workers outrun the I/O thread, and the peers pause.
+  void CheckReads(size_t size, int reads) {
+    response_bytes_ = size;
+    for (int peer = 1; peer < healthy_peer_; ++peer) {
+      for (int i = 0; i < reads; ++i)
+        cluster_.Peer(peer, kServer)
+            .Request(kGet.id(), AsBytes("x"), {.timeout = seconds(60)}, sick_.Begin());
+    }
+    cluster_.RunFor(milliseconds(2));
+    for (int peer = 1; peer < healthy_peer_; ++peer) cluster_.Stall(peer, kServer);
+    EXPECT_LE(RunWithWorkers(seconds(2)), 2 * kBudget);
+    ExpectHealthyPut(100);
+    cluster_.network().HealAll();
+    EXPECT_LE(RunWithWorkers(seconds(10)), 2 * kBudget);
+    EXPECT_EQ(sick_.open, 0u);
+    EXPECT_EQ(sick_.error, absl::OkStatus());
+  }
+
+ private:
+  testing::ClusterOptions OptionsFor(uint64_t seed) {
+    std::vector<int> peers(static_cast<size_t>(healthy_peer_));
+    std::iota(peers.begin(), peers.end(), 1);
+    const auto adjust = [this](int node, ManagerOptions& options) {
+      Scale(options.limits);
+      if (node == kServer) options.worker_executor = workers_.get_executor();
+    };
+    return {.nodes = healthy_peer_ + 1,
+            .seed = seed,
+            .clients = peers,
+            .adjust = adjust,
+            .setup = [this](int, Manager& manager) { Register(manager); }};
+  }
+  void Register(Manager& manager) {
+    const auto put = [this](const Buffer&, RequestContext& context, SingleReply reply) {
+      context.subroute() == "sick" ? hung_.push_back(std::move(reply)) : reply(Buffer());
+    };
+    const auto get = [this](BytesView, RequestContext& context) {
+      Buffer response = context.NewBuffer(response_bytes_);
+      response.Append(AsBytes(std::string(response_bytes_, 'x')));
+      return response;
+    };
+    EXPECT_TRUE(
+        manager
+            .RegisterSingle({.id = kRawPut, .subroutes = {"sick", "healthy"}}, SingleStarter(put))
+            .ok());
+    EXPECT_TRUE(manager.RegisterSingle({.id = kGet.id()}, SingleFunction(get)).ok());
+  }
+  // Returns the most bytes that the server has held, while calls were open.
+  size_t RunWithWorkers(Duration time) {
+    size_t most = 0;
+    for (const TimePoint end = cluster_.Now() + time; sick_.open > 0 && cluster_.Now() < end;) {
+      workers_.restart();
+      workers_.poll();
+      most = std::max<size_t>(most, cluster_.manager(kServer).Stats().buffer_bytes_in_use);
+      cluster_.RunFor(milliseconds(2));
+    }
+    return most;
+  }
+  void ExpectHealthyPut(size_t size) {
+    cluster_.Peer(healthy_peer_, kServer)
+        .Subroute("healthy")
+        .Request(kRawPut, AsBytes(std::string(size, 'x')), {}, healthy_.Begin());
+    EXPECT_TRUE(cluster_.RunUntil([&] { return healthy_.open == 0; }, seconds(1)));
+    EXPECT_EQ(healthy_.error, absl::OkStatus());
+  }
+
+  const int healthy_peer_;
+  size_t response_bytes_ = 0;
+  Tally sick_, healthy_;
+  std::vector<SingleReply> hung_;
+  asio::io_context workers_;
+  testing::Cluster cluster_;
+};
+
+void CheckCrowd(uint64_t seed) {
+  Draw draw(seed);
+  const size_t size = kBudget / draw.OneOf({256, 512}) - 16;
+  if (seed % 2 == 0) return Crowd(seed, static_cast<int>(draw.Between(8, 15))).CheckHungDisk(size);
+  const int peers = draw.OneOf({20, 40});
+  Crowd(seed, peers).CheckReads(size, static_cast<int>(3 * kBudget / size) / peers);
+}
+
 TEST(GeneratedLoad, Bytes) {
   for (const uint64_t seed : testing::Seeds(60)) {
     const Workload load(seed);
     SCOPED_TRACE(absl::StrCat("seed ", seed, ": ", load.Describe()));
     LoadRun(load, seed).Check();
+    CheckCrowd(seed);
   }
 }
 
