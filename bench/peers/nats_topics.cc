@@ -2,6 +2,8 @@
 // nats-server that this program starts. The protocol is text:
 //
 //   PUB news 128\r\n...\r\n          and each subscriber gets          MSG news 1 128\r\n...\r\n
+//
+// With --acknowledge each subscriber responds to each message, as in grid, and the publisher counts that.
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -39,6 +41,10 @@ class NatsTopics final : public TopicSystem {
     }
   }
   const char* name() const override { return "nats_topics"; }
+  void AddFlags(CLI::App& app) override {
+    TopicSystem::AddFlags(app);
+    app.add_flag("--acknowledge", acknowledge_, "subscribers acknowledge each message");
+  }
 
   absl::Status Start() override {
     std::vector<std::string> words = {"nats-server",         "-a", "127.0.0.1", "-p",
@@ -53,12 +59,14 @@ class NatsTopics final : public TopicSystem {
     subjects_ = Names("news");
     const std::vector<std::string> ids = Names("1");
     message_bytes_ =
-        absl::StrCat("MSG ", subjects_[0], " ", ids[0], " ", kBytes, "\r\n").size() + kBytes + 2;
+        absl::StrCat("MSG ", subjects_[0], " ", ids[0], ReplyTo(), kBytes, "\r\n").size() + kBytes +
+        2;
     std::string subscribe;
     for (size_t i = 0; i < topics_; ++i)
       absl::StrAppend(&subscribe, "SUB ", subjects_[i], " ", ids[i], "\r\n");
-    for (size_t i = 0; i < subscribers_; ++i) {
-      const int fd = Connect(subscribe);
+    // A further connection receives the acknowledgements.
+    for (size_t i = 0; i < subscribers_ + acknowledge_; ++i) {
+      const int fd = Connect(i < subscribers_ ? subscribe : "SUB ack 1\r\n");
       if (fd < 0) return absl::UnavailableError("nats-server does not answer");
       sockets_.push_back({.fd = fd, .events = POLLIN, .revents = 0});
     }
@@ -70,6 +78,9 @@ class NatsTopics final : public TopicSystem {
   }
 
  private:
+  static constexpr std::string_view kAcknowledgement = "MSG ack 1 0\r\n\r\n";
+
+  const char* ReplyTo() const { return acknowledge_ ? " ack " : " "; }
   // A connection that has said `what`, and had an answer behind it; -1: none.
   int Connect(const std::string& what) const {
     sockaddr_in address{};
@@ -105,7 +116,7 @@ class NatsTopics final : public TopicSystem {
   }
 
   void Publish(size_t topic, const std::string& message) override {
-    absl::StrAppend(&out_, "PUB ", subjects_[topic], " ", kBytes, "\r\n", message, "\r\n");
+    absl::StrAppend(&out_, "PUB ", subjects_[topic], ReplyTo(), kBytes, "\r\n", message, "\r\n");
   }
   void Flush() override {
     Write(publisher_, out_);
@@ -121,17 +132,26 @@ class NatsTopics final : public TopicSystem {
         const ssize_t got = read(sockets_[i].fd, bytes.data(), bytes.size());
         if (got <= 0) return;
         unread_[i].append(bytes.data(), static_cast<size_t>(got));
-        if (const uint64_t heard = Take(unread_[i], sockets_[i].fd); heard > 0) heard_.Add(heard);
+        const bool subscriber = i < subscribers_;
+        const uint64_t heard =
+            Take(unread_[i], sockets_[i].fd, subscriber ? message_bytes_ : kAcknowledgement.size());
+        if (acknowledge_ && subscriber) {
+          std::string responses;
+          for (uint64_t k = 0; k < heard; ++k) responses += "PUB ack 0\r\n\r\n";
+          Write(sockets_[i].fd, responses);
+        } else if (heard > 0) {
+          heard_.Add(heard);
+        }
       }
     }
   }
   // Removes what is whole, and answers pings. Returns the number of messages.
-  uint64_t Take(std::string& text, int fd) const {
+  static uint64_t Take(std::string& text, int fd, size_t message_bytes) {
     uint64_t messages = 0;
     size_t at = 0;
     while (at < text.size()) {
       const bool is_message = text[at] == 'M';
-      const size_t end = is_message ? at + message_bytes_ : text.find("\r\n", at) + 2;
+      const size_t end = is_message ? at + message_bytes : text.find("\r\n", at) + 2;
       if (end > text.size() || end < at + 2) break;
       if (!is_message && text.compare(at, 4, "PING") == 0) Write(fd, "PONG\r\n");
       messages += is_message;
@@ -141,6 +161,7 @@ class NatsTopics final : public TopicSystem {
     return messages;
   }
 
+  bool acknowledge_ = false;
   pid_t server_ = -1;
   int publisher_ = -1;
   std::vector<std::string> subjects_;

@@ -3,7 +3,7 @@
 import dataclasses
 
 import loads
-from loads import (ACTOR, ATTACHED, BESIDE_SMALL, BLOCKING, CAF, CAPNP, GRID, GRPC, IO, KIB, MIB, NATS, RAW_TCP, TCP,
+from loads import (ACTOR, ATTACHED, BESIDE_SMALL, BLOCKING, CAF, CAPNP, GRID, GRPC, IO, KIB, MIB, RAW_TCP, TCP,
                    TOPIC, UNCHECKED, WORKER, ZMQ, Case, System, Words, echo, file_copy, of_release, put)
 
 
@@ -160,8 +160,9 @@ def further_cases(echoes: list[tuple[int, int]], names: tuple[int, ...] = (1_000
     found += beside_release([loads.node_calls("plain"), loads.node_calls("kept"),
                              *(loads.node_calls("names", count) for count in names), loads.node_calls("topic", 100)])
     for count in SUBSCRIBERS:
-        found += [*beside_release([loads.publish(TOPIC, count)]), loads.publish(NATS, count)]
-    found += [loads.many_topics(TOPIC), loads.many_topics(NATS)]
+        found += beside_release([loads.publish(TOPIC, count)])
+        found += [loads.publish(peer, count) for peer in loads.TOPIC_PEERS]
+    found += [loads.many_topics(system) for system in (TOPIC, *loads.TOPIC_PEERS)]
     found += [loads.ask(system, p) for p in ASKS_IN_FLIGHT for system in (ACTOR, CAF)]
     found += [*REPLICA_READS, loads.dispatch(1), loads.dispatch(2)]
     found += [loads.threads(1, 1), loads.threads(2, 4), loads.CIPHER, loads.IDLE_STREAMS, loads.IDLE_CONNECTIONS]

@@ -48,10 +48,12 @@ CAPNP = System("capnp", "bench_capnp")
 ZMQ = System("zmq", "bench_zmq", options=("high-water marks fit the load",))
 CAF = System("caf", "bench_caf", options=("one scheduler thread",))
 NATS = System("nats", "bench_nats_topics_sends")
+NATS_ACKED = System("nats acknowledged", NATS.program, ("--acknowledge",))
+TOPIC_PEERS = (NATS, NATS_ACKED)
 
 # The names that readers know, by the name of the system.
 PEER_TITLES = {"grpc": "gRPC", "grpc TLS": "gRPC", "capnp": "Cap'n Proto", "zmq": "ZeroMQ", "tcp": "plain TCP",
-               "raw tcp": "plain TCP", "caf": "CAF", "nats": "NATS"}
+               "raw tcp": "plain TCP", "caf": "CAF", "nats": "NATS", "nats acknowledged": "NATS, acknowledged"}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -215,13 +217,13 @@ def ask(system: System, inflight: int) -> Case:
 
 def publish(system: System, subscribers: int) -> Case:
     """The publisher, the subscribers and anything between them share one core."""
-    run = ("--inflight", str(WINDOW), "--subscribers", str(subscribers))
+    run = ("--inflight", str(WINDOW), "--subscribers", str(subscribers), *system.flags)
     return Case(f"publish 128 B to {subscribers}", system.name, system.program, run, ports=2)
 
 
 def many_topics(system: System) -> Case:
     """As `publish`, to 5,000 topics in turn."""
-    run = ("--inflight", str(WINDOW), "--subscribers", "2", "--topics", "5000")
+    run = ("--inflight", str(WINDOW), "--subscribers", "2", "--topics", "5000", *system.flags)
     return Case("publish 128 B to 5,000 topics", system.name, system.program, run, ports=2)
 
 

@@ -95,8 +95,9 @@ def further_parts(page: pathlib.Path, run: Run) -> list[str]:
     curves = reporting.overload_curves(run)
     picture = overload_plot.as_svg(curves, loads.CAPACITY, loads.DEADLINE_MS) if curves else None
     asks = {loads.ask(system, p): str(p) for p in cases.ASKS_IN_FLIGHT for system in (loads.ACTOR, loads.CAF)}
-    topics = {loads.publish(system, n): str(n) for n in cases.SUBSCRIBERS for system in (loads.TOPIC, loads.NATS)}
-    topics |= {loads.many_topics(system): "2 in each of 5,000 topics" for system in (loads.TOPIC, loads.NATS)}
+    publishers = (loads.TOPIC, *loads.TOPIC_PEERS)
+    topics = {loads.publish(system, n): str(n) for n in cases.SUBSCRIBERS for system in publishers}
+    topics |= {loads.many_topics(system): "2 in each of 5,000 topics" for system in publishers}
     reads = {case: case.system for case in cases.REPLICA_READS}
     return [*plot(page, "overload", picture),
             *section("Calls to a remote actor", tables.of_subject(run, "calls in flight", "calls/s", asks)),
