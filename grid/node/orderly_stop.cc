@@ -159,9 +159,11 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
 
   // Slow work must not use up the time of the stop hooks. An idle actor that a message starts again
   // can end beside that work. The others can once this member only waits for other nodes' responses.
-  const auto with_hook = [](const Entry&, bool has_hook) { return has_hook; };
+  const auto with_hook = [&](const Entry& actor, bool has_hook) {
+    return has_hook && !own_publications.Spares(actor.name);
+  };
   const auto on_call_with_hook = [&](const Entry& actor, bool has_hook) {
-    return has_hook && StartsOnCall(actor, *parts);
+    return StartsOnCall(actor, *parts) && with_hook(actor, has_hook);
   };
   TimePoint next_hooks = clock.Now() + limit / 10;
   const auto end_ready_actors = [&] {

@@ -58,7 +58,7 @@ TEST(WildcardsTest, PatternTakesOnlyMatchingPublicationsAndSurvivesAnUpdate) {
   const Line& by_path = fleet.Publish(internal::kPatternsPath);
   fleet.simulation.RunFor(seconds(2));
   EXPECT_TRUE(absl::IsPermissionDenied(direct.value()));
-  EXPECT_TRUE(absl::IsPermissionDenied(by_path.status));
+  EXPECT_EQ(by_path.status, absl::OkStatus());
   fleet.WarmUp({kTemp}, kOtherHost);
   EXPECT_THAT(listener.lines, ElementsAre(1));
 }

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "grid/actor/actor_options.h"
 #include "grid/actor/target.h"
 #include "grid/testing/virtual_clock.h"
 #include "handlers/delivery.h"
@@ -103,6 +104,19 @@ TEST_F(ResidentsTest, WhoHearsOfARegistrationBeforeWeDo_Waits) {
   ASSERT_TRUE(wrong.has_value());
   EXPECT_TRUE(IsNoSuchTarget(wrong->status()));
   EXPECT_TRUE(IsNoSuchTarget(Deliver("r/k/a", 9)));
+}
+
+TEST_F(ResidentsTest, SubscriptionRefusesTheTopicOfAnother) {
+  const Entry entry{.name = N("devices/77/id"), .attributes = {{kSingleUseName, "true"}}};
+  residents_.Add(entry.name, 5, std::make_shared<Box>(), {}, &entry);
+  const auto takes = [&](const char* topic) {
+    Sender sender{.process = {.host = "http://b:1"}};
+    sender.set_topic(topic);
+    return residents_.Find(entry.name.text(), 5, &sender) != nullptr;
+  };
+  for (const char* topic : {"", "devices", "devices/77"}) EXPECT_TRUE(takes(topic)) << topic;
+  for (const char* topic : {"devices/7", "devices/88", "devices/77/id/x"})
+    EXPECT_FALSE(takes(topic)) << topic;
 }
 
 TEST_F(ResidentsTest, Find_TheBoxOfOneEpoch_WhoeverIsTrusted) {

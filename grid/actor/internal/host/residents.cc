@@ -92,9 +92,14 @@ void Residents::DeliverEarly(const Name& name) {
 }
 
 void Residents::Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox> box,
-                    const std::vector<std::string>& trusted_callers, std::string_view pattern) {
+                    const std::vector<std::string>& trusted_callers, const Entry* entry) {
   Slot slot{.epoch = epoch, .box = std::move(box), .trusted = TrustedCallers(trusted_callers)};
-  if (IsNameOfPattern(name.text())) slot.pattern = std::make_unique<std::string>(pattern);
+  if (entry != nullptr) {
+    if (IsNameOfPattern(name.text()))
+      slot.pattern = std::make_unique<std::string>(PatternOf(*entry));
+    slot.subscription =
+        entry->attributes.contains(kSingleUseName) || entry->attributes.contains(kFollowsActor);
+  }
   Shard& shard = ShardOf(HashOf(name.text()));
   {
     std::lock_guard lock(shard.mutex);
@@ -137,9 +142,14 @@ void Residents::Remove(const Name& name, uint64_t epoch) {
   }
 }
 
-bool Residents::Trusts(const Slot& slot, const Sender& sender) const {
-  // Check the topic, because the access rules have judged it in place of the name.
-  if (slot.pattern != nullptr && !PatternMatches(*slot.pattern, sender.topic())) return false;
+bool Residents::Trusts(std::string_view name, const Slot& slot, const Sender& sender) const {
+  // Check the topic, because the access rules judge only one of the name and the topic.
+  const std::string_view topic = sender.topic();
+  if (slot.pattern != nullptr) {
+    if (!PatternMatches(*slot.pattern, topic)) return false;
+  } else if (slot.subscription && !topic.empty() && name != topic) {
+    if (!name.starts_with(topic) || name[topic.size()] != '/') return false;
+  }
   const Caller& process = sender.process;
   return slot.trusted.Has(process) || (process.host == self_ && !process.is_client);
 }
@@ -169,8 +179,8 @@ std::shared_ptr<LetterBox> Residents::Find(std::string_view name, uint64_t epoch
   }
   const Slot* const slot = SlotIn(shard, key, hash, epoch);
   if (slot == nullptr || !(admitted || slot->box->retiring())) return nullptr;
-  return (sender == nullptr ? slot->pattern == nullptr : Trusts(*slot, *sender)) ? slot->box
-                                                                                 : nullptr;
+  return (sender == nullptr ? slot->pattern == nullptr : Trusts(name, *slot, *sender)) ? slot->box
+                                                                                       : nullptr;
 }
 
 bool Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
@@ -189,7 +199,7 @@ bool Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
     if (slot != nullptr) {
       Prefetch(slot->box.get(), kBoxBytes);
       box = slot->box;
-      trusted = Trusts(*slot, *letter.sender);
+      trusted = Trusts({name.data(), name.size()}, *slot, *letter.sender);
     }
     if (trusted && ordered) {
       verdict = slot->order.Arrive(sender, to.order, letter.deadline, letter.arrived);

@@ -27,6 +27,7 @@
 #include "grid/actor/internal/send/message_carrier.h"
 #include "grid/actor/letter.h"
 #include "grid/base/light_mutex.h"
+#include "grid/directory/entry.h"
 #include "grid/directory/name.h"
 #include "grid/loop/alarms.h"
 
@@ -64,10 +65,10 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   void BeginClaim(const Name& name);
   void EndClaim(const Name& name);
 
-  // If the target is here already, only its box is replaced. A name below kPatternsPath takes only the
-  // publications that match `pattern`.
+  // If the target is here already, only its box is replaced. If `entry` is a subscription, it
+  // refuses the publications of other topics.
   void Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox> box,
-           const std::vector<std::string>& trusted_callers, std::string_view pattern = {});
+           const std::vector<std::string>& trusted_callers, const Entry* entry = nullptr);
   // Later letters get NoSuchTargetError. No effect when the target is not there.
   void Remove(const Name& name, uint64_t epoch);
   // The member stops, so publishers must not take a missing subscriber for unsubscribed.
@@ -123,6 +124,7 @@ class Residents final : public std::enable_shared_from_this<Residents> {
     bool checking = false;         // an alarm will call RefuseOverdue
     uint64_t first_epoch = epoch;  // of this box, which registers again after a lost lease
     std::unique_ptr<const std::string> pattern = {};
+    bool subscription = false;
   };
   using Slots = absl::InlinedVector<Slot, 1>;
   // What has become of a letter that others may be waiting for.
@@ -157,7 +159,7 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   // Delivers or refuses the letters that were held behind the one that `to` describes.
   [[gnu::cold]] void Release(const LocalDelivery& to, uint64_t sender, Fate fate);
   void RefuseOverdue(const std::string& name, uint64_t epoch);
-  bool Trusts(const Slot& slot, const Sender& sender) const;
+  bool Trusts(std::string_view name, const Slot& slot, const Sender& sender) const;
   // Takes the letter if the registration of its target may be in progress, or if it must follow
   // letters that have waited for that. `registered`: the target is here.
   [[gnu::cold]] static bool KeepEarly(Shard& shard, const LocalDelivery& to, Letter& letter,

@@ -29,6 +29,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "grid/actor/internal/locate/destination.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/target.h"
 #include "grid/directory/entry.h"
 #include "grid/directory/selector.h"
@@ -38,10 +39,6 @@
 namespace grid::internal {
 
 class LetterBox;
-
-// An attribute: the entry is a subscription of ActorContext::Subscribe. A later registration of its
-// name replaces it. The value is the actor's first epoch in hex, or "true" up to release 0.8.
-inline constexpr char kFollowsActor[] = "grid-follows-actor";
 
 // What the membership says about the member of a target. kLeft: down after an orderly stop.
 enum class MemberHealth : uint8_t { kUp, kSuspect, kDown, kLeft };

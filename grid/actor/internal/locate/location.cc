@@ -73,11 +73,12 @@ struct Location::Details {
   // See TrackMissing.
   struct Missing {
     CandidatePtr listed;  // null: the directory had reported its removal before
-    uint64_t newest =
-        0;  // the last epoch of its name that is known; a lookup must not restore older ones
+                          // The last known epoch of its name. A lookup must not restore older ones.
+    uint64_t newest = 0;
   };
   bool tracks_missing = false;
   std::map<TargetKey, Missing> missing;
+  uint64_t resolved_patterns = 0;  // part of the version, because publishers cache the missing ones
 
   // The lookup in flight.
   bool asking = false, ask_again = false;
@@ -129,7 +130,7 @@ bool Location::Update() {
   if (!d.watchable && d.reachable) holder_ = d.targets.Holders(*name_).back();
   holder_address_.store(holder_.get(), std::memory_order_relaxed);
   // Store the version first, so that a reader that finds the list current also sees its changes.
-  version_.store(d.targets.version(), std::memory_order_release);
+  version_.store(d.targets.version() + d.resolved_patterns, std::memory_order_release);
   current_.store(!closed_ && (d.followed() || holder_ != nullptr), std::memory_order_release);
   outdated_ = d.source == Source::kFeedAfterGap && d.has_all;
   if (holder_ != nullptr && !d.asking) details_ = nullptr;
@@ -156,6 +157,8 @@ TargetFacts Location::facts() {
 
 void Location::Put(const Entry& entry, bool news) {
   Details& d = *details_;
+  // Skip patterns below the root path, because they take only publications that match them.
+  if (!of_patterns_ && d.selector.under().has_value() && IsNameOfPattern(entry.name.text())) return;
   const bool known = d.targets.Find(entry.name, entry.epoch) != nullptr;
   if (name_.has_value() && !known) {
     const bool exclusive = entry.holding == Holding::kExclusive;
@@ -567,23 +570,29 @@ bool Location::IsMissing(const Target& target) {
   return details().missing.contains({target.name, target.epoch});
 }
 
-void Location::OnMissingResolved(const Target& target, const Resolution& resolution) {
-  {
-    std::lock_guard lock(mutex_);
-    if (closed_) return;
-    Details& d = *details_;
-    const auto missing = d.missing.find({target.name, target.epoch});
-    for (const Entry& entry : resolution.entries) {
-      if (entry.name != target.name || entry.epoch <= missing->second.newest ||
-          !d.selector.Matches(entry))
-        continue;
-      Put(entry, /*news=*/false);
-      if (d.asking) d.changed.emplace(entry.name, entry.epoch);
-    }
-    if (resolution.complete) d.missing.erase(missing);
-    if (!Update() && !resolution.complete) return;
+void Location::InvalidateIfMissing() {
+  std::lock_guard lock(mutex_);
+  const auto listed = [](const auto& entry) { return entry.second.listed != nullptr; };
+  if (details_ == nullptr || std::ranges::none_of(details_->missing, listed)) return;
+  details_->has_all = false;
+  Update();
+}
+
+bool Location::OnMissingResolved(const Target& target, const Resolution& resolution) {
+  std::lock_guard lock(mutex_);
+  if (closed_) return false;
+  Details& d = *details_;
+  const auto missing = d.missing.find({target.name, target.epoch});
+  for (const Entry& entry : resolution.entries) {
+    if (entry.name != target.name || entry.epoch <= missing->second.newest ||
+        !d.selector.Matches(entry))
+      continue;
+    Put(entry, /*news=*/false);
+    if (d.asking) d.changed.emplace(entry.name, entry.epoch);
   }
-  OnChanged();
+  if (resolution.complete) d.missing.erase(missing);
+  d.resolved_patterns += of_patterns_ && resolution.complete;
+  return Update() || resolution.complete;
 }
 
 void Location::Reached(const std::string& member) {

@@ -108,6 +108,9 @@ class Location : public std::enable_shared_from_this<Location> {
   // missing until the directory has said whether its name has a later holder.
   void TrackMissing();
   bool IsMissing(const Target& target);
+  // For other senders to all targets, which keep no messages for a missing one. If there is one, the list
+  // is incomplete until the next lookup.
+  void InvalidateIfMissing();
 
  protected:
   // There is a new target or a reachable one, the last one has gone, the list has become complete or
@@ -128,7 +131,8 @@ class Location : public std::enable_shared_from_this<Location> {
 
   // For the table. `covered`: the answer is complete, and a feed reports all later changes.
   void OnResolved(const absl::StatusOr<Resolution>& resolution, bool covered = false);
-  void OnMissingResolved(const Target& target, const Resolution& resolution);
+  // True: OnChanged is due.
+  bool OnMissingResolved(const Target& target, const Resolution& resolution);
   // An entry of Learn has ended.
   void Forget(const Entry& entry);
   // There is a connection to `member`.

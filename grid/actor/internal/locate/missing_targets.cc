@@ -1,6 +1,7 @@
 #include "grid/actor/internal/locate/missing_targets.h"
 
 #include <chrono>
+#include <set>
 
 #include "grid/actor/internal/locate/location_table.h"
 #include "grid/base/if_alive.h"
@@ -37,10 +38,13 @@ void MissingTargets::AskNext() {
 void MissingTargets::OnResolved(const std::vector<Missing>& batch,
                                 const absl::StatusOr<Resolution>& resolution) {
   const bool fresh = resolution.ok() && !resolution->stale;
+  std::set<std::shared_ptr<Location>> changed;
   for (const auto& [weak, target] : batch) {
-    if (const auto location = fresh ? weak.lock() : nullptr)
-      location->OnMissingResolved(target, *resolution);
+    const auto location = fresh ? weak.lock() : nullptr;
+    if (location != nullptr && location->OnMissingResolved(target, *resolution))
+      changed.insert(location);
   }
+  for (const auto& location : changed) location->OnChanged();
   if (fresh && resolution->complete) return AskNext();
   constexpr std::chrono::milliseconds kPause{500};
   const std::lock_guard lock(mutex_);

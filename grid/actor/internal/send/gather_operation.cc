@@ -14,7 +14,10 @@ namespace grid::internal {
 
 // --- The targets ---
 
-void GatherOperation::Begin() { core_->IsListed() ? OnListed(absl::OkStatus()) : WaitForList(); }
+void GatherOperation::Begin() {
+  core_->outbox().InvalidateIfMissing();
+  core_->IsListed() ? OnListed(absl::OkStatus()) : WaitForList();
+}
 
 void GatherOperation::WaitForList() {
   std::lock_guard lock(mutex_);
@@ -128,6 +131,7 @@ void GatherOperation::OnOutcome(size_t slot, LetterOutcome&& outcome) {
   }();
   candidate->outstanding.fetch_sub(1, std::memory_order_relaxed);
   failure.ok() ? outbox.Answered(*candidate) : outbox.Failed(*candidate, failure);
+  if (!failure.ok()) outbox.InvalidateIfMissing();
   // Republish must report such a subscriber as failed.
   const bool moves = candidate->follows_actor && IsClosed(failure) && IsVanished(failure) &&
                      !message_.publication.has_value() && core_->selector().under().has_value();

@@ -57,8 +57,9 @@ struct RecipientsContextOptions {
 // The unfinished publications of one publisher, for the subscribers on its own node.
 struct LocalBacklog {
   struct Left {
-    size_t undelivered = 0;  // without the messages that a subscriber already has
-    bool awaited = false;
+    size_t undelivered = 0;    // without the messages that a subscriber already has
+    bool unaddressed = false;  // some are in no subscriber's queue yet
+    bool awaited = false;      // some are in a queue that the stop waits for
   };
   Selector selector;
   std::function<Left()> left;

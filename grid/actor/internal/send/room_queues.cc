@@ -22,7 +22,7 @@ void RoomQueues::Join(Place& place, TimePoint now, Retry retry) {
   Queue& queue = at->second;
   if (const std::optional<TimePoint> sent = std::exchange(place.retried, std::nullopt)) {
     ++queue.rejected;
-    queue.round_trip = now - *sent;
+    queue.last_sample = now - *sent;
   }
   if (place.number == 0) place.number = ++last_number_;
   queue.rejection = place.rejection;
@@ -50,6 +50,10 @@ void RoomQueues::BeginRound(const Key& key) {
     const size_t size = std::max<size_t>(queue.rejected == 0 ? 2 * admitted : admitted, 1);
     while (due.size() < size && !queue.waiting.empty())
       due.push_back(std::move(queue.waiting.extract(queue.waiting.begin()).mapped()));
+    // Limit the estimate's growth, so that one pause of the member does not slow all later rounds.
+    if (queue.rejected > 0)
+      queue.round_trip =
+          std::min<Duration>(queue.last_sample, 4 * queue.round_trip + kShortestRound);
     round_trip = queue.round_trip;
     const Duration backed_off =
         admitted == 0 ? std::min<Duration>(2 * queue.round, kLongestRound) : queue.round / 2;

@@ -59,6 +59,7 @@ class RoomQueues final : public std::enable_shared_from_this<RoomQueues> {
     absl::Status rejection;
     size_t retried = 0, rejected = 0;  // in this round
     Duration round = kFirstRound, round_trip = kFirstRound;
+    Duration last_sample = {};  // of the round trip
   };
 
   void BeginRound(const Key& key);

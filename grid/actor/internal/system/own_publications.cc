@@ -26,11 +26,11 @@ std::vector<std::shared_ptr<Resident>> LocalSubscribers(const SystemCore& system
 
 }  // namespace
 
-OwnPublications::OwnPublications(SystemCore& system) : env_(*system.env()) {
+OwnPublications::OwnPublications(SystemCore& system) : system_(system) {
   LocalPatterns patterns;
   for (const auto& resident : system.All(*Path::Parse(kPatternsPath)))
     patterns.emplace(PatternOf(resident->entry()), resident);
-  for (const auto& publisher : env_.Publishers()) {
+  for (const auto& publisher : system_.env()->Publishers()) {
     std::optional<LocalBacklog> backlog = publisher->Backlog();
     if (!backlog.has_value()) continue;
     std::vector<Receivers::iterator> receivers;
@@ -58,8 +58,9 @@ bool OwnPublications::Advance(bool time_is_up) {
   const size_t before = receivers_.size();
   std::erase_if(backlogs_, [&](const Backlog& backlog) {
     const LocalBacklog::Left left = backlog.publications.left();
-    if (left.awaited && !time_is_up) return false;
-    env_.lost_publications() += left.undelivered;
+    // Without the directory, an unaddressed publication would wait until the time is up.
+    if ((left.awaited || (left.unaddressed && system_.HasSession())) && !time_is_up) return false;
+    system_.env()->lost_publications() += left.undelivered;
     for (const auto receiver : backlog.receivers) {
       if (--receiver->second.backlogs == 0) receivers_.erase(receiver);
     }

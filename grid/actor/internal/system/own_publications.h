@@ -35,7 +35,7 @@ class OwnPublications {
     std::vector<Receivers::iterator> receivers;
   };
 
-  RecipientsContext& env_;
+  SystemCore& system_;
   Receivers receivers_;
   std::vector<Backlog> backlogs_;
 };

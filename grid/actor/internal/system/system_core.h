@@ -89,6 +89,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   bool IsIdleSince(TimePoint since) const;
   // Adds the present contents of all mailboxes, and the messages in flight.
   void AddUnfinished(SentBy senders, UnfinishedWork& work);
+  bool HasSession() const;
 
   // Ends everything without handling the letters that wait. Returns when nothing runs any more.
   void Close();

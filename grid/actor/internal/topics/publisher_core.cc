@@ -93,8 +93,8 @@ std::shared_ptr<PublisherCore> PublisherCore::Make(std::shared_ptr<RecipientsCor
   core->env().closing().OnCancel(IfAlive(core.get(), &PublisherCore::Close), core.get());
   core->env().AddPublisher(core->incarnation_, core);
   if (!core->check_.ok() || !core->to_->check().ok()) return core;
-  core->to_->outbox().TrackMissing();
   const Selector& selector = core->to_->selector();
+  if (selector.where().empty()) core->to_->outbox().TrackMissing();
   if (selector.under().has_value()) core->topic_ = selector.under()->text();
   std::string_view path = core->topic_;
   if (!path.empty() && selector.where().empty() && TakeSegment(path) != kPatternsPath)
@@ -148,7 +148,7 @@ LocalBacklog::Left PublisherCore::LeftForOwnNode(uint64_t through) {
   abandon_at_ = std::min<TimePoint>(abandon_at_, env().clock().Now() + kOverflowTimeoutInStop);
   const uint64_t last = std::min<uint64_t>(through, sequence_ + waiting_.size());
   const size_t unaddressed = last - std::min<uint64_t>(last, sequence_ - unaddressed_.size());
-  LocalBacklog::Left left{.undelivered = unaddressed, .awaited = unaddressed > 0};
+  LocalBacklog::Left left{.undelivered = unaddressed, .unaddressed = unaddressed > 0};
   for (const auto& [key, subscriber] : subscribers_) {
     if (!subscriber->target->here || subscriber->ended || IsAbandonedByStop(*subscriber)) continue;
     size_t earlier = 0;

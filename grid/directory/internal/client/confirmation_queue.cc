@@ -43,6 +43,8 @@ void ConfirmationQueue::OnBatch(size_t size, const absl::StatusOr<std::vector<st
     // End the later batches too, because each would wait for the same leader.
     size = waiting_.size();
     CountUnconfirmed(size, absl::StrCat("check the directory leader: ", late.status().message()));
+  } else if (!late->empty() && late->front().empty()) {
+    CountUnconfirmed(late->size(), "the directory leader has changed");
   } else if (!late->empty()) {
     CountUnconfirmed(
         late->size(),

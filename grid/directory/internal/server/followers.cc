@@ -98,6 +98,11 @@ void Followers::Expire(uint64_t request) {
   Advance(at, /*may_wait=*/false);
 }
 
+void Followers::Abort() {
+  for (auto& [mark, request] : std::exchange(requests_, {}))
+    request.done(std::vector<std::string>(request.names.size()));
+}
+
 void Followers::Advance(Requests::iterator at, bool may_wait) {
   auto& [mark, request] = *at;
   std::vector<std::string> late;

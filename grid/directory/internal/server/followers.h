@@ -32,7 +32,7 @@ class Followers {
   // With this many readers, the leader gathers changes and marks during a pause.
   static constexpr size_t kManyReaders = 40;
 
-  // Gets one late node for each name that is not confirmed.
+  // Gets one late node for each name that is not confirmed. It is empty after Abort.
   using Done = absl::AnyInvocable<void(std::vector<std::string> late)>;
   // Sends a mark behind the changes so far. An urgent one skips the pause.
   using SendMark = absl::AnyInvocable<void(uint64_t mark, bool urgent)>;
@@ -50,6 +50,8 @@ class Followers {
   uint64_t Confirm(std::vector<Name> names, std::string member, Done done);
   // Ends that wait, unless it has ended.
   void Expire(uint64_t request);
+  // Ends all waits unconfirmed, because this node is not the leader.
+  void Abort();
 
  private:
   // A Bloom filter of 128 KiB. A false match only costs a needless confirmation.

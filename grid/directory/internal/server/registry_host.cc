@@ -69,6 +69,7 @@ void RegistryHost::AwaitUnknownMembers() {
 
 void RegistryHost::Drop() {
   if (registry_ == nullptr) return;
+  followers_.Abort();
   for (Watch* watch : watches_) {
     watch->watch_.reset();
     (*watch->ready_)();
@@ -154,6 +155,7 @@ bool RegistryHost::HasFollowers(const Entry& entry) {
 
 void RegistryHost::Confirm(std::vector<Name> names, std::string member, Followers::Done done) {
   std::lock_guard lock(mutex_);
+  if (!Keeps()) return done(std::vector<std::string>(names.size()));
   const uint64_t request = followers_.Confirm(std::move(names), std::move(member), std::move(done));
   alarms_->After(Followers::kLongestWait,
                  IfAlive(this, &RegistryHost::ExpireConfirmation, request));
