@@ -1,6 +1,13 @@
 cmake_minimum_required(VERSION 3.25)
 file(STRINGS grid/version.h grid_version REGEX "^#define GRID_VERSION ")
 string(REGEX MATCH "[0-9.]+" grid_version "${grid_version}")
+# Set the default flags before project(), which would cache CMake's own. A parent project chooses its flags.
+if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)
+  set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1 -DNDEBUG" CACHE STRING "Line tables only, which keeps objects small")
+  set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g" CACHE STRING "Flags of the build type Debug")
+  # Don't optimize for sanitizers, because compiling the tests would cost more time than it saves.
+  set(CMAKE_CXX_FLAGS_SANITIZE "-O0 -g1" CACHE STRING "Flags of the build type Sanitize")
+endif()
 project(grid VERSION ${grid_version} LANGUAGES CXX)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS grid/version.h)
 

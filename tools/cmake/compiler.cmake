@@ -11,11 +11,6 @@ set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 # A project that has this one as its part chooses its own.
 if(PROJECT_IS_TOP_LEVEL)
   set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
-  # Line tables only: stack traces stay readable, objects stay small.
-  set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1 -DNDEBUG")
-  set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g")
-  # For sanitizers, assertions on. Optimizing the tests' own code costs more time than it saves.
-  set(CMAKE_CXX_FLAGS_SANITIZE "-O0 -g1")
 endif()
 
 # g++ spends a tenth of its time on collecting garbage, where it begins with that at 128 MB.
