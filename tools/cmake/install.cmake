@@ -123,8 +123,8 @@ install(
 )
 
 # pkg-config: the same for those who don't use CMake.
-list(TRANSFORM grid_absl PREPEND "absl_" OUTPUT_VARIABLE pc_usage)
-list(APPEND pc_usage openssl)
+# List only three modules, which give the flags of all in grid_absl. pkgconf takes seconds for the whole list.
+set(pc_usage absl_statusor absl_flat_hash_map absl_random_random openssl)
 set(pc_flags "-I\${includedir}" -pthread)
 if(third_party)
   list(APPEND pc_flags "-isystem \${includedir}/third_party")
