@@ -202,6 +202,11 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
     outbox.Failed(*subscriber.target, failure);
     return Relocate(failed, failure);
   }
+  if (first.kept && absl::IsPermissionDenied(failure)) {
+    // Forget an unlisted subscriber, because its member never tells this publisher whether it has left.
+    subscriber.expected = false;
+    return Abandon(failed, 0, failure);
+  }
   if (first.kept && (away || subscriber.ended)) return Relocate(failed, failure);
   if (AwaitRoom(failed, failure)) return;
   outbox.Failed(*subscriber.target, failure);
