@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <mutex>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -187,8 +188,8 @@ absl::Status ManagerCore::Watch() {
 Duration ManagerCore::RunWatchdog() {
   const StartFailure failure = start_failure_;
   // Keep forks out, because a manager that has not started belongs to the child too.
-  const auto no_fork =
-      failure != StartFailure::kNone ? ProcessMark::DelayForks() : std::unique_lock<std::mutex>();
+  std::optional<std::unique_lock<std::mutex>> no_fork;
+  if (failure != StartFailure::kNone) no_fork = ProcessMark::DelayForks();
   context_.loops->CheckBlocked(std::chrono::steady_clock::now());
   if (failure == StartFailure::kNone) return IoLoops::kWatchInterval;
   std::unique_lock lock(mutex_);
