@@ -207,8 +207,7 @@ struct Letter {
   std::shared_ptr<const Sender> sender = {};        // never null once it is delivered
   std::shared_ptr<Cancellation> cancellation = {};  // may be null
   ReplyToken reply = {};
-  TimePoint arrived = {};   // when it was read from the connection, or put into its mailbox
-  bool by_pattern = false;  // it has come through the actor's own subscription to a pattern
+  TimePoint arrived = {};  // when it was read from the connection, or put into its mailbox
 
   // Valid until the Letter is changed or moved. A moved-from Letter has an empty type.
   std::string_view type() const {

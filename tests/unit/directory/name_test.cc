@@ -36,7 +36,7 @@ TEST(NameTest, HasSegments) {
 TEST(NameTest, RefusalsGiveThePosition) {
   EXPECT_EQ(Refusal("a/b*/c"),
             "name \"a/b*/c\": at byte 3: only A-Z a-z 0-9 . _ - may be in a segment; SegmentOf "
-            "encodes other text");
+            "encodes other text; only subscriptions take wildcards, which are * and **");
   EXPECT_EQ(Refusal(""), "name \"\": at byte 0: a segment is empty");
   EXPECT_EQ(Refusal("/a/b/c"), "name \"/a/b/c\": at byte 0: a segment is empty");
   EXPECT_EQ(Refusal("a//b/c"), "name \"a//b/c\": at byte 2: a segment is empty");

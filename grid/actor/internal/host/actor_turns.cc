@@ -10,6 +10,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_cell.h"
+#include "grid/actor/internal/host/subscription_box.h"
 #include "grid/actor/internal/topic_filter.h"
 #include "grid/base/timeouts.h"
 
@@ -153,7 +154,11 @@ void ActorCell::OnUnknownType(Letter& letter) {
   // A subscriber of Node::Subscribe has one type, and its topic may carry others. In a consumer group a
   // skip would lose the message. A pattern is never in a group.
   const bool for_all = letter.sender != nullptr && letter.sender->for_all;
-  const bool by_pattern = letter.by_pattern || IsNameOfPattern(name().text());
+  bool by_pattern = IsNameOfPattern(name().text());
+  if (const auto own = subscriptions(); own != nullptr && letter.sender != nullptr) {
+    ForEachMatch(own->by_topic, letter.sender->topic(),
+                 [&](const auto& box) { by_pattern |= IsNameOfPattern(box->name().text()); });
+  }
   if (!by_pattern && !(for_all && options_.attributes.contains(kSingleUseName))) {
     Count(runtime_->counters[&ActorStats::unknown_type]);
     return letter.reply.Refuse(UnknownTypeError(name().text(), letter.type()));

@@ -12,7 +12,6 @@
 
 #include "grid/actor/internal/host/resident_box.h"
 #include "grid/actor/internal/send/delivery_order.h"
-#include "grid/actor/internal/topic_filter.h"
 #include "grid/loop/waiting_list.h"
 
 namespace grid::internal {
@@ -51,7 +50,6 @@ class SubscriptionBox final : public ResidentBox {
   void SetOlderSender() override { older_sender_ = true; }
 
   bool Put(Letter&& letter) override {
-    letter.by_pattern = IsNameOfPattern(name().text());
     if (const auto actor = Receiver()) return actor->Put(std::move(letter));
     if (ending_ == Ending::kOnPurpose) {
       RefuseClosed(letter);
