@@ -72,12 +72,17 @@ struct Location::Details {
 
   // See TrackMissing.
   struct Missing {
-    CandidatePtr listed;  // null: the directory had reported its removal before
+    CandidatePtr listed;  // null: the directory has reported its removal or a later holder
                           // The last known epoch of its name. A lookup must not restore older ones.
     uint64_t newest = 0;
   };
   bool tracks_missing = false;
   std::map<TargetKey, Missing> missing;
+  void OnLaterHolder(const TargetKey& key) {
+    for (auto at = missing.lower_bound({key.first, 0}); at != missing.end() && at->first < key;
+         ++at)
+      at->second = {nullptr, std::max(at->second.newest, key.second)};
+  }
   uint64_t resolved_patterns = 0;  // part of the version, because publishers cache the missing ones
 
   // The lookup in flight.
@@ -168,6 +173,7 @@ void Location::Put(const Entry& entry, bool news) {
   if (!known && d.fed() && (d.source == Source::kFeedAfterGap ? d.had_all : !CanRefresh()))
     RemoveReplaced(entry);
   d.added |= !known;
+  if (!known && !d.missing.empty()) d.OnLaterHolder({entry.name, entry.epoch});
   Candidate& candidate = d.targets.Put(entry, news);
   if (!known)
     (d.watchable ? candidate.group_health : candidate.health) = table_->HealthOf(entry.member);
@@ -332,9 +338,7 @@ void Location::Take(const WatchEvent& event) {
   for (const Entry& entry : event.entries) {
     const TargetKey key(entry.name, entry.epoch);
     d.learned.erase(key);
-    for (auto at = d.missing.lower_bound({entry.name, 0}); at != d.missing.end() && at->first < key;
-         ++at)
-      at->second.newest = std::max(at->second.newest, entry.epoch);
+    d.OnLaterHolder(key);
     if (d.asking && !event.whole()) d.changed.insert(key);
     if (event.kind == WatchEvent::Kind::kRemoved) {
       d.targets.Remove(entry.name, entry.epoch);
