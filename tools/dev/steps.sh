@@ -3,7 +3,7 @@
 #
 # run_steps FOLDER STEP...: runs each, with its output in FOLDER/STEP.log too. Ends at the first failure, or with
 # GRID_KEEP_GOING=1 runs the others all the same and fails at the end. FOLDER/summary has a line for each step,
-# with its seconds and those of all processors, and one for all.
+# with its seconds and those of all processors, and one for all. A step that returns 77 is skipped.
 run_steps() {
   local logs=$1 step begin worked verdict failed=0 start=$SECONDS
   shift
@@ -20,6 +20,8 @@ run_steps() {
     begin=$SECONDS worked=$(processor_seconds)
     if (set -o pipefail && "step_$step" 2>&1 | tee "$logs/$step.log"); then
       verdict=passed
+    elif [ $? -eq 77 ]; then
+      verdict=skipped
     else
       verdict=FAILED
       failed=1
