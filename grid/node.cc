@@ -38,7 +38,6 @@
 #include "grid/runtime/access/audit_log.h"
 #include "grid/runtime/group/peer_set.h"
 #include "grid/runtime/io/process_mark.h"
-#include "grid/runtime/io/service_manager.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/serve.h"
 #include "handlers/internal/resources.h"
@@ -455,6 +454,7 @@ absl::Status Node::Stop() {
         "Node::Stop was called on one of the node's own threads, and may wait for itself until "
         "drain_timeout; call it from another thread");
   }
+  internal::CoreAccess::Of(*manager_)->LeaveBalancer(inside_->options.drain_delay);
   absl::Status status = internal::StopInOrder(
       *manager_, inside_->started ? inside_->parts.get() : nullptr, inside_->options.drain_timeout,
       *RealClock(), [](std::future<absl::Status>& step, Duration limit) {
@@ -592,11 +592,12 @@ NodeStats Node::Stats() const {
 }
 
 absl::Status Serve(Node& node) {
+  const auto core = internal::CoreAccess::Of(node.manager());
   const auto start = [&] {
-    const absl::Status status = node.Open();
+    const absl::Status status = core->IsRunning() && node.inside_->started ? absl::OkStatus() : node.Open();
     return status.ok() ? node.KeepRunning() : status;
   };
-  return internal::RunUntilSignal({.start = start, .stop = [&] { return node.Stop(); }});
+  return core->ServeUntilSignal({.start = start, .stop = [&] { return node.Stop(); }});
 }
 
 }  // namespace grid

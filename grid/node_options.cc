@@ -77,6 +77,9 @@ constexpr NodeOption kTable[] = {
      "threads for handlers that may block; default: 8"},
     {kMember, "--drain-timeout", "drain_timeout", &NodeOptions::drain_timeout,
      "how long running work may continue after the first SIGTERM or SIGINT; default: 30s"},
+    {kMember, "--drain-delay", "drain_delay", &NodeOptions::drain_delay,
+     "how long to serve on with a failing /readyz before that, so that a load balancer can remove "
+     "this node; default: none"},
     {kMember, "--register", "names", &NodeOptions::names,
      "[shared:]NAME[=KEY:VALUE,...] to hold while the node runs; repeatable"},
     {kMember, "--zone", "zone", &NodeOptions::zone,

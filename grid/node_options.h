@@ -150,6 +150,10 @@ struct NodeOptions {
   int max_watches = 1'000;
   int max_operations = 10'000;  // of this node, in flight
   int max_sessions = 10'000;    // members with a lease, while this one is the directory leader
+
+  // How long Stop goes on serving before it drains, while Node::Ready and /readyz fail. A load balancer
+  // can remove the node meanwhile. It comes before `drain_timeout`, and is no part of it.
+  std::chrono::milliseconds drain_delay{0};
 };
 
 // One of the fields that programs offer as flags and as keys of YAML files.

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -282,6 +283,11 @@ struct ManagerOptions {
   // exist. A listed peer that matches is dialed even if it is the end that should dial.
   // A Node with a directory refuses this option: it has NodeOptions::allow_join.
   std::vector<std::string> allow_join = {};
+
+  // For a client without a cluster: whether new calls move to another process at the same address while
+  // a server drains (grid/docs/deploying.md). Running calls finish at the old one, although WatchPeers
+  // reports kDisconnected at the move. Not set: the client moves, unless the program has called WatchPeers.
+  std::optional<bool> move_on_drain = {};
 };
 
 }  // namespace grid

@@ -80,7 +80,8 @@ absl::Status ResolveQuorumTargets(const internal::GroupRoute& group,
   return status.ok() ? status : NotSent(status);
 }
 
-// Waits for all peers at once, until the first is connected or the last has failed.
+// Waits for all peers at once, until the first takes calls or the last has failed. A draining peer
+// suffices once no first dial is in flight.
 class FirstConnection final : public std::enable_shared_from_this<FirstConnection> {
  public:
   explicit FirstConnection(LoopRef home) : home_(std::move(home)) {}
@@ -91,21 +92,30 @@ class FirstConnection final : public std::enable_shared_from_this<FirstConnectio
                    internal::IfAlive(this, &FirstConnection::Cancel));
     std::lock_guard lock(mutex_);
     completion_ = std::move(completion);
-    waiting_ = peers.size();
+    waiting_ = untried_ = peers.size();
     if (peers.empty()) return End(internal::EmptyGroupError());
     for (const ChosenPeer& to : peers) {
-      const auto done = [self = shared_from_this(), peer = to.peer](const absl::Status& status) {
-        self->OnWaited(internal::GroupError(status, *peer));
-      };
-      to.peer->StartWaitConnected(timeout, WriteHandler(asio::bind_cancellation_slot(
-                                               signals_.emplace_back().slot(), done)));
+      for (const bool first_dial : {false, true}) {
+        const auto done = [self = shared_from_this(), peer = to.peer,
+                           first_dial](const absl::Status& status) {
+          self->OnWaited(*peer, status, first_dial);
+        };
+        to.peer->StartWaitConnected(
+            timeout,
+            WriteHandler(asio::bind_cancellation_slot(signals_.emplace_back().slot(), done)),
+            first_dial);
+      }
     }
   }
 
  private:
-  void OnWaited(const absl::Status& status) {
+  void OnWaited(const internal::Peer& peer, const absl::Status& status, bool first_dial) {
+    const bool suffices = status.ok() && !peer.drains();
     std::lock_guard lock(mutex_);
-    if (--waiting_ == 0 || status.ok()) End(status);
+    --(first_dial ? untried_ : waiting_);
+    connected_ = connected_ || status.ok();
+    if (suffices || (connected_ && untried_ == 0)) return End(absl::OkStatus());
+    if (!connected_ && waiting_ == 0) End(internal::GroupError(status, peer));
   }
   void Cancel() {
     std::lock_guard lock(mutex_);
@@ -121,7 +131,8 @@ class FirstConnection final : public std::enable_shared_from_this<FirstConnectio
   const LoopRef home_;
   std::mutex mutex_;  // guards all below
   WriteHandler completion_;
-  size_t waiting_ = 0;
+  size_t waiting_ = 0, untried_ = 0;
+  bool connected_ = false;
   std::deque<asio::cancellation_signal> signals_;
 };
 
@@ -180,8 +191,8 @@ absl::StatusOr<Stream> AnyPeer::OpenStream(HandlerId handler, BytesView initial,
   if (options.answered_by != nullptr) options.answered_by->clear();
   if (absl::Status status = Check(); !status.ok()) return status;
   const GroupCall call(handler, to_.subroute.get());
-  // If no peer takes the stream, the first that is not connected gives the error, or is waited for.
-  std::shared_ptr<internal::Peer> absent;
+  // If no peer takes the stream, the first of these gives the error, or the stream waits for them.
+  internal::PeerList absent;
   absl::Status refusal = NotSent(internal::EmptyGroupError());
   std::vector<std::shared_ptr<internal::GroupEndpoint>> tried;
   while (const ChosenPeer to = to_.set->Pick(to_.subroute.get(), routing_, tried, to_.view.get())) {
@@ -189,17 +200,21 @@ absl::StatusOr<Stream> AnyPeer::OpenStream(HandlerId handler, BytesView initial,
     // How a stream ends says little about its peer, so it is no probe.
     to_.set->Release(to);
     if (!to.peer->TakesCalls()) {
-      if (absent == nullptr) absent = to.peer;
+      absent.push_back(to.peer);
       continue;
     }
     absl::StatusOr<Stream> stream = call.OpenStream(*to.peer, initial, options);
     if (stream.ok()) return stream;
     refusal = stream.status();
   }
-  if (absent == nullptr) return refusal;
-  absl::StatusOr<Stream> stream = call.OpenStream(*absent, initial, options);
+  if (absent.empty()) return refusal;
+  const std::shared_ptr<internal::Peer> first = absent.front();
+  // A key must reach its owner, and `answered_by` is final when this returns.
+  const bool stays = routing_.mode() == Routing::Mode::kHash || options.answered_by != nullptr;
+  std::erase_if(absent, [&](const auto& peer) { return stays || peer->ended(); });
+  absl::StatusOr<Stream> stream = call.OpenStream(*first, initial, options, absent);
   if (stream.ok()) return stream;
-  return internal::GroupError(stream.status(), *absent);
+  return internal::GroupError(stream.status(), *first);
 }
 
 // --- The group ---

@@ -98,9 +98,10 @@ struct QuorumOptions {
 // counts such rounds. With wait_for_ready the request waits until any peer is connected. An error
 // names the peer that it came from.
 //
-// A stream skips peers that can't take it, and then stays with its peer. If none is connected,
-// a stream with wait_for_ready waits for its first choice only; PeerGroup::WaitConnected waits for
-// any. The option `answered_by` says which peer a request or stream went to.
+// A stream skips peers that can't take it, and then stays with its peer. If none can, a stream
+// with wait_for_ready awaits the first dial of its first choice, and then any peer. With
+// Routing::Hash, client interceptors or `answered_by` it waits for its first choice only, so call
+// PeerGroup::WaitConnected first. `answered_by` says which peer a request or stream went to.
 //
 // Calls try a peer last while it is not connected, and while it fails far more often than the
 // others on their subroute (grid/docs/groups.md). With Routing::Hash its keys go to their second
@@ -213,7 +214,8 @@ class PeerGroup {
   std::vector<std::string> Peers() const;
   PeerGroupStats Stats() const;
 
-  // As Connection::WaitConnected, for any one of the peers.
+  // As Connection::WaitConnected, for any one of the peers. A draining peer counts only once the
+  // first dials of the others have ended.
   template <typename Token = asio::use_awaitable_t<>>
   auto WaitConnected(std::chrono::milliseconds timeout, Token&& token = Token()) const {
     return internal::Initiate<Token, absl::Status>(token, &PeerGroup::StartWaitConnected, *this,

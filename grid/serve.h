@@ -23,6 +23,9 @@ class Node;
 struct ServeOptions {
   std::string address = {};                 // as for Manager::Listen
   std::chrono::milliseconds drain{30'000};  // for running handlers to finish
+  // After the signal, /readyz fails while the server goes on serving for this long. A load balancer can
+  // then remove the server before it drains.
+  std::chrono::milliseconds drain_delay{0};
 };
 
 // Starts `manager`, listens (unless it is a client), waits for SIGTERM or SIGINT, drains and stops.
@@ -30,10 +33,14 @@ struct ServeOptions {
 // its default effect and ends the process. Do not call Serve on an I/O thread, or in a program that
 // handles these signals itself. Under systemd with Type=notify, it reports when the server listens and
 // when it begins to stop.
+//
+// The manager may be running already. It then keeps its listeners, and gets one only if it has none, or
+// none at the given `address`.
 absl::Status Serve(Manager& manager, const ServeOptions& options = {});
 
 // The same for a Node, whose options say where it listens and how long it drains. It does not wait
-// for the other members: the node serves as soon as it listens.
+// for the other members: the node serves as soon as it listens. The program may start the node first,
+// for example to subscribe.
 absl::Status Serve(Node& node);
 
 }  // namespace grid

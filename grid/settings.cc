@@ -12,7 +12,7 @@
 #include "grid/admin/settings/program_flags.h"
 #include "grid/admin/settings/reload.h"
 #include "grid/runtime/access/access_policy.h"
-#include "grid/runtime/io/service_manager.h"
+#include "grid/runtime/manager/manager_core.h"
 
 namespace grid {
 namespace {
@@ -89,12 +89,13 @@ absl::Status Serve(Node& node, const Settings& settings) {
   AdminOptions options = settings.admin;
   options.reload = [&reloader](const std::string& cause) { return reloader.Reload(cause); };
   std::unique_ptr<Admin> admin;
+  const auto core = internal::CoreAccess::Of(node.manager());
   const auto start = [&] {
     // The port first: a node that is started twice fails before its peers have heard of it.
     auto started = Admin::Start(node, std::move(options));
     if (!started.ok()) return started.status();
     admin = *std::move(started);
-    absl::Status status = node.Start();
+    absl::Status status = core->IsRunning() ? absl::OkStatus() : node.Start();
     if (status.ok() && settings.on_ready != nullptr) settings.on_ready();
     return status;
   };
@@ -112,7 +113,7 @@ absl::Status Serve(Node& node, const Settings& settings) {
         failed,
         " stop hooks failed or were skipped, so actors may have lost their state: see the log"));
   };
-  return internal::RunUntilSignal({.start = start,
+  return core->ServeUntilSignal({.start = start,
                                    .stop = stop,
                                    .reload = [&] { reloader.Reload("SIGHUP").IgnoreError(); },
                                    .interrupted_status = admin::kExitFailure});

@@ -146,6 +146,7 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   mux->call = call;
   mux->handler = args.handler;
   mux->too_late = false;
+  mux->ordered = args.ordered;
   mux->counted = std::move(counted);
   mux->deadline_timer.kind = kCallDeadline;
   mux->deadline_timer.owner = mux;
@@ -164,8 +165,10 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
     message.subroute = args.subroute->bytes.data();
   }
   mux->priority = args.priority;
-  if (args.ordered)
+  if (args.ordered) {
+    counters_.ordered_requests.Add(1);
     output_.set_line(OutputQueue::LineOf(args.handler, args.subroute, args.priority));
+  }
   const uint16_t nested_us = NestedUs(args.deadline, args.payload.size());
   // Omit the fingerprint if only nested_us needs the block, so that a timeout never decides whether the
   // peer checks it.
@@ -183,6 +186,7 @@ PendingCall* Session::ForgetCall(ClientMux* mux) {
   PendingCall* call = mux->call;
   wheel_.Clear(&mux->deadline_timer);
   DropPartsOfCaller(mux->id);
+  if (mux->ordered) counters_.ordered_requests.Sub(1);
   calls_.Remove(mux);
   counters_.outgoing_requests.Sub(1);
   return call;

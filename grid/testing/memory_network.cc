@@ -145,7 +145,9 @@ std::string MemoryNetwork::Hub::Destination(const DialRequest& request) const {
   if (!url.ok()) return request.host;
   std::string host = request.address;
   if (const auto records = dns_.find(url->host); host.empty() && records != dns_.end()) {
-    for (const DnsRecord& record : records->second) {
+    const std::vector<DnsRecord>& all = records->second;
+    for (size_t i = 0; i < all.size(); ++i) {
+      const DnsRecord& record = all[(request.first_address % all.size() + i) % all.size()];
       if (host.empty() && FindListener({record.host, url->port}) != nullptr) host = record.host;
     }
   }

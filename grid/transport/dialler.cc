@@ -107,7 +107,8 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     url_ = *std::move(url);
 
     const std::string& host = request_.address.empty() ? url_.destination() : request_.address;
-    absl::StatusOr<Channel::Socket> socket = co_await connector_.Connect(host, url_.port);
+    absl::StatusOr<Channel::Socket> socket =
+        co_await connector_.Connect(host, url_.port, request_.first_address);
     if (!socket.ok() && connector_.found_no_listener()) co_return WithNoListener(socket.status());
     if (!socket.ok()) co_return socket.status();
     if (done_ == nullptr) co_return absl::CancelledError("cancelled");
@@ -125,6 +126,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     absl::Status status;
     if (url_.tls) status = co_await HandshakeTls();
     if (status.ok()) status = co_await Upgrade();
+    status.SetPayload(kRefusedDialPayload, {});  // no effect on OK
     co_return status;
   }
 

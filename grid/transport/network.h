@@ -100,6 +100,8 @@ struct DialRequest {
   std::string service_name = {};
   // If not 0, `timeout` bounds only TCP's connect, and this the rest.
   Duration handshake_timeout{0};
+  // Which of the name's addresses is tried first, modulo their number.
+  uint64_t first_address = 0;
 };
 
 using DialResult = absl::StatusOr<std::unique_ptr<Transport>>;
@@ -111,6 +113,9 @@ inline absl::Status WithNoListener(absl::Status error) {
   error.SetPayload(kNoListenerPayload, {});
   return error;
 }
+// Marks the error of a dial that has reached a server, and has failed in TLS, in the HTTP upgrade or by
+// the ConnectResponse. For the last of these, the value is the label of the refusal.
+inline constexpr char kRefusedDialPayload[] = "grid/refused-dial";
 }  // namespace internal
 
 // Counts connections that have not finished their handshake. Shared by a listener and the handshake
@@ -240,6 +245,8 @@ class Listener {
   // have been drained; they hold what they need.
   virtual ~Listener() = default;
   virtual uint16_t port() const = 0;  // the real one when the address said 0
+  // Whether all its addresses are on the loopback interface.
+  virtual bool only_loopback() const { return false; }
 };
 
 // One result of a DNS lookup.

@@ -170,7 +170,7 @@ void TcpConnector::Cancel() {
   race_->Cancel();
 }
 
-asio::awaitable<Connected> TcpConnector::Connect(std::string host, uint16_t port) {
+asio::awaitable<Connected> TcpConnector::Connect(std::string host, uint16_t port, uint64_t first) {
   if (const auto path = UnixPathOf(host))
     co_return ConnectToPath(io_, *path, race_->options(), &no_unix_listener_);
   step_ = "looking up the name";
@@ -187,6 +187,9 @@ asio::awaitable<Connected> TcpConnector::Connect(std::string host, uint16_t port
   } else {
     NameLookup::Addresses found = co_await lookup_.Find(std::move(host));
     if (!found.ok()) co_return Failed(step_, std::string(found.status().message()));
+    if (!found->empty())
+      std::rotate(found->begin(), found->begin() + std::ptrdiff_t(first % found->size()),
+                  found->end());
     addresses = TakingTurns(*found);
   }
   if (cancelled_) co_return absl::CancelledError("the attempt was cancelled");

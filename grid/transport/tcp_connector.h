@@ -37,8 +37,9 @@ class TcpConnector {
   TcpConnector& operator=(const TcpConnector&) = delete;
 
   // May be called once. `host`: as in HostUrl, or a Unix socket. kUnavailable names the step that
-  // failed, and why.
-  asio::awaitable<absl::StatusOr<Channel::Socket>> Connect(std::string host, uint16_t port);
+  // failed, and why. `first`: as DialRequest::first_address.
+  asio::awaitable<absl::StatusOr<Channel::Socket>> Connect(std::string host, uint16_t port,
+                                                           uint64_t first = 0);
   // Ends Connect with kCancelled, soon after this call.
   void Cancel();
   // The present step, for error messages.

@@ -22,6 +22,7 @@ set(grid_cold_code
     grid/runtime/manager/loop_placement
     grid/runtime/manager/peer_events
     grid/runtime/manager/peer_revocation
+    grid/runtime/manager/peer_successor
     grid/runtime/manager/waiting_calls
     grid/runtime/access/secret_file
     grid/runtime/io/service_manager

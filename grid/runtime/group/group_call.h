@@ -43,9 +43,9 @@ class GroupCall {
     StartRequestOn(peer, handler_, subroute(), RegisterPath(peer), payload, options,
                    std::move(completion));
   }
-  absl::StatusOr<Stream> OpenStream(Peer& peer, BytesView initial,
-                                    const StreamOptions& options) const {
-    return OpenStreamOn(peer, handler_, subroute(), RegisterPath(peer), initial, options);
+  absl::StatusOr<Stream> OpenStream(Peer& peer, BytesView initial, const StreamOptions& options,
+                                    const PeerList& group = {}) const {
+    return OpenStreamOn(peer, handler_, subroute(), RegisterPath(peer), initial, options, group);
   }
 
  private:

@@ -141,9 +141,10 @@ const std::shared_ptr<GroupSubroute>& PeerSet::SubrouteOf(const std::string* pat
     }
     // Each begins one peer further on, so that subroutes with a single call also take turns.
     const uint64_t number = subroutes_made_++;
-    found =
-        subroutes_.emplace(key, std::make_shared<GroupSubroute>(RandomOf(seed_ + number), number))
-            .first;
+    // A client begins at a random peer, because short-lived clients would all choose the first one.
+    const uint64_t turn = number + (core_->context().options.client ? seed_ >> 40 : 0);
+    found = subroutes_.emplace(key, std::make_shared<GroupSubroute>(RandomOf(seed_ + number), turn))
+                .first;
   }
   GroupSubroute& subroute = *found->second;
   if (std::exchange(subroute.version, version_) == version_) return found->second;

@@ -419,7 +419,10 @@ void Link::ListIn(CallList& list) {
   });
 }
 
-void Link::OnPeerDraining(DrainScope scope) { owner_->OnPeerDraining(*this, scope); }
+void Link::OnPeerDraining(DrainScope scope) {
+  const bool known = peer_drain_.exchange(scope) != DrainScope::kNone;
+  owner_->OnPeerDraining(*this, known);
+}
 
 void Link::OnSessionEnd(SessionEnd why, std::string_view detail) {
   session_end_ = why;

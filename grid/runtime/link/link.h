@@ -54,7 +54,8 @@ struct LinkConfig {
   LinkTable::Key key;  // its owner adds the link to the table, and the link removes itself
   SessionConfig session;
   std::chrono::milliseconds write_stall{20'000};
-  bool direct_writes = false;  // other threads may write, if the transport allows it
+  bool direct_writes = false;                 // other threads may write, if the transport allows it
+  DrainScope peer_drain = DrainScope::kNone;  // as the handshake has announced it
 };
 
 class Link final : public std::enable_shared_from_this<Link>,
@@ -88,6 +89,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   void AwaitDrained();
   // Any thread. Whether a write has made no progress for so long that groups should avoid the peer.
   bool stalled() const { return stalled_; }
+  // Any thread. Which new calls the peer refuses.
+  DrainScope peer_drain() const { return peer_drain_; }
   // Rejects their waiting requests, notifies the running ones, and ends their streams.
   void OnHandlersRemoved(absl::FunctionRef<bool(const HandlerEntry*)> removed);
   // Ends each served stream for whose route `check` returns an error, with that error.
@@ -287,6 +290,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   uint64_t stall_progress_ = 0;
   TimePoint stall_since_;
   std::atomic<bool> stalled_{false};
+  std::atomic<DrainScope> peer_drain_{config_.peer_drain};
   TimePoint received_at_;  // the last bytes that did not complete a message
 };
 

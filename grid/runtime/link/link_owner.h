@@ -5,7 +5,6 @@
 #include <string_view>
 
 #include "absl/status/status.h"
-#include "grid/mux/session_host.h"
 
 namespace grid {
 
@@ -27,8 +26,8 @@ class LinkOwner {
   virtual void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) = 0;
   // After Drain: no call of the peer's runs any more, and every response has been written.
   virtual void OnLinkDrained(Link& link) = 0;
-  // The peer drains: it refuses new calls.
-  virtual void OnPeerDraining(Link& link, DrainScope scope) = 0;
+  // The peer has sent the notice of a drain. `known`: it had refused some new calls before.
+  virtual void OnPeerDraining(Link& link, bool known) = 0;
 
  protected:
   ~LinkOwner() = default;

@@ -81,10 +81,8 @@ void StreamEnd::Run(Action action) {
 
 // --- Opening ---
 
-void StreamEnd::IfNeverOpened(absl::AnyInvocable<void()> gone) {
-  Run([gone = std::move(gone)](StreamEnd&, Session* session, StreamMux*) mutable {
-    if (session == nullptr) gone();
-  });
+void StreamEnd::AfterWait(absl::AnyInvocable<void()> over) {
+  Run([over = std::move(over)](StreamEnd&, Session*, StreamMux*) mutable { over(); });
 }
 
 void StreamEnd::BeginCall(HandlerId handler, const ParentCall& parent) {

@@ -71,8 +71,8 @@ class StreamEnd final : public StreamBackend,
   void BeginCall(HandlerId handler, const ParentCall& parent);
   // Caller's end, before the program has the stream: there is no connection to open it on yet.
   void set_waits_for_connection() { waits_for_connection_ = true; }
-  // Caller's end: calls `gone` if the stream ends before Open, or has already ended. Any thread.
-  void IfNeverOpened(absl::AnyInvocable<void()> gone);
+  // Caller's end: calls `over` once the stream has opened or ended. Any thread.
+  void AfterWait(absl::AnyInvocable<void()> over);
   // Loop thread of `link`: opens the stream, then does what was asked of it before.
   void Open(const std::shared_ptr<Link>& link, const OutgoingStream& out);
   // There is no link and will be none. Any thread.

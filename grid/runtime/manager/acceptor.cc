@@ -152,14 +152,21 @@ absl::StatusOr<uint16_t> Acceptor::Listen(const std::string& address) {
   }
   request.keep = activity;
   const auto gate = request.gate;
+  const std::string bound = request.address;
   auto listener = core_.network()->Listen(std::move(request));
   if (!listener.ok()) return listener.status();
   const uint16_t port = (*listener)->port();
   std::lock_guard lock(mutex_);
   if (phase_ != Phase::kOpen) return absl::FailedPreconditionError("the manager is stopping");
   listeners_.push_back(*std::move(listener));
+  addresses_.insert(bound);
   gates_.push_back(gate);
   return port;
+}
+
+bool Acceptor::Listens(const std::string& address) const {
+  std::lock_guard lock(mutex_);
+  return address.empty() ? !addresses_.empty() : addresses_.contains(address);
 }
 
 bool Acceptor::ServePlainRequests(std::function<TakePlainRequest(std::string_view)> find) {

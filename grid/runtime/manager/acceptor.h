@@ -45,6 +45,8 @@ class Acceptor {
   void Close();
 
   absl::StatusOr<uint16_t> Listen(const std::string& address);
+  // Whether Listen has succeeded for `address`; if that is empty, for any.
+  bool Listens(const std::string& address) const;
   // kFailedPrecondition when the manager does not run, kResourceExhausted (counted) when
   // max_pre_handshake connections are in their handshake.
   absl::StatusOr<AcceptPlace> ReserveAccept();
@@ -77,6 +79,7 @@ class Acceptor {
   Phase phase_ ABSL_GUARDED_BY(mutex_) = Phase::kNew;
   std::weak_ptr<void> activity_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<Listener>> listeners_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_set<std::string> addresses_ ABSL_GUARDED_BY(mutex_);  // of the listeners
   std::function<TakePlainRequest(std::string_view)> find_plain_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<Adopter> adopter_ ABSL_GUARDED_BY(mutex_);  // made when first needed
   std::vector<std::shared_ptr<HandshakeGate>> gates_ ABSL_GUARDED_BY(mutex_);

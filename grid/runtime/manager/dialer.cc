@@ -84,6 +84,8 @@ class Dialer::Exchange final : public TransportHandler {
                            *transport_);
   }
 
+  bool under_alias() const { return ours_.dialed.starts_with(dialer_.peer_.host() + "#"); }
+
   void SetAwaitsResponse(bool awaits) {
     if (dialer_.purpose_ == Purpose::kConnect) dialer_.peer_.SetAwaitsResponse(awaits);
   }
@@ -100,15 +102,21 @@ class Dialer::Exchange final : public TransportHandler {
     }
     if (label == kCrossedDial) return Finish(absl::OkStatus());
     if (label == kDuplicateConnection) {
-      if (dialer_.peer_.ShareConnection(answer.id)) return Finish(absl::OkStatus());
+      // The connection may be one that another name is still making. The next attempt then shares it.
+      const auto connects = [&](const std::shared_ptr<Peer>& other) {
+        return other.get() != &dialer_.peer_ && other->Crosses(answer.id, /*reverse=*/{});
+      };
+      const bool pending = dialer_.context_.options.client &&
+                           std::ranges::any_of(dialer_.core_.NamedPeers(), connects);
+      if (dialer_.peer_.ShareConnection(answer.id) || pending) return Finish(absl::OkStatus());
       // The node still has a connection that we have lost.
-      dialer_.only_ = dialer_.context_.options.client;
+      if (dialer_.context_.options.client && !under_alias()) dialer_.duplicate_at_ = answer.id;
     }
     const bool other_node =
         label == kWrongNode || label == kWrongCluster || label == kDuplicateConnection;
     absl::Status why =
         other_node ? absl::UnavailableError(reason) : absl::PermissionDeniedError(reason);
-    why.SetPayload(kRefusedDialPayload, {});
+    why.SetPayload(kRefusedDialPayload, absl::Cord(label));
     if (label == kSameNameRefusal) why.SetPayload(kSameNamePayload, {});
     Finish(why);
   }
@@ -119,6 +127,11 @@ class Dialer::Exchange final : public TransportHandler {
     const std::string& host = dialer_.peer_.host();
     if (!theirs.has_value()) return absl::OkStatus();
     const std::string name = NormalName(theirs->name);
+    // The acceptor can't check `exact` for an alias.
+    if (under_alias() && name != host && core.IsNodeName(host)) {
+      return absl::UnavailableError(absl::StrCat("the node at this address is ", Printable(name),
+                                                 ", not ", host, "; the address may have moved"));
+    }
     if (core.context().options.client || dialer_.peer_.guest() != nullptr) {
       ClusterRules* const rules = core.cluster_rules();
       return rules != nullptr ? rules->Admit(host, name, theirs->claim) : absl::OkStatus();
@@ -155,6 +168,7 @@ class Dialer::Exchange final : public TransportHandler {
     if (theirs.has_value()) {
       established.origin = {
           .number = ours_.number, .reverse = ours_.reverse, .remote = NormalName(theirs->name)};
+      established.draining = theirs->draining;
     }
     established.proof = {.dialed = true, .certificate = SharedCertificateOf(*transport_)};
     established.transport = std::move(transport_);
@@ -228,6 +242,13 @@ bool Dialer::reverse() const { return purpose_ == Purpose::kConnect && !peer_.di
 
 DialerIntroduction Dialer::Introduce() {
   const std::string& host = peer_.host();
+  // State an alias that no draining link was dialed under. Its process then refuses, and keeps that link.
+  if (const uint64_t draining = peer_.NewestDrainingLink();
+      draining != 0 && purpose_ == Purpose::kConnect) {
+    return {.dialed = absl::StrCat(host, "#", draining),
+            .cluster = context_.options.cluster,
+            .number = context_.Random() | 1};
+  }
   const ClusterRules* const rules = core_.cluster_rules();
   const bool guest = peer_.guest() != nullptr;
   // The members of a cluster know each other by their own names. A guest finds out what is behind
@@ -241,7 +262,7 @@ DialerIntroduction Dialer::Introduce() {
           .number = context_.Random() | 1,
           .reverse = reverse(),
           .lost = reverse() ? peer_.last_number() : 0,
-          .only = std::exchange(only_, false)};
+          .only = std::exchange(duplicate_at_, std::nullopt).has_value()};
 }
 
 std::string Dialer::Address() const {
@@ -266,6 +287,10 @@ void Dialer::Begin(bool worked) {
     expected_by_ = now + kWarnNotDialed;
   }
   Plan();
+}
+
+void Dialer::OnDemand() {
+  if (no_listener_ || IsJoinerInDemand() || peer_.SeeksSuccessor()) Plan();
 }
 
 void Dialer::Restart() {
@@ -315,7 +340,13 @@ void Dialer::Attempt() {
   if (core_.Inherited()) return;
   // Where both sides may dial, the other one has been quicker; its loss begins the next attempt.
   const bool connected = peer_.state() == ConnectionState::kConnected;
-  if (purpose_ == Purpose::kConnect && connected) return unreachable_.Set(false);
+  if (purpose_ == Purpose::kConnect && connected) {
+    if (!peer_.SeeksSuccessor()) return unreachable_.Set(false);
+    // Look again soon, because an event at the end of ordered calls would cost each of them.
+    if (peer_.HasOrderedCalls())
+      return timer_.Set(context_.clock->Now() +
+                        Duration(context_.options.timeouts.redial_min) / 16);
+  }
   if (purpose_ == Purpose::kRenew && !connected) {
     return peer_.OnRenewalEnded(absl::CancelledError("the connection has ended"));
   }
@@ -330,7 +361,10 @@ void Dialer::Attempt() {
     const bool asks_again = core_.cluster_rules() != nullptr;
     return timer_.Set(asks_again ? now + context_.options.timeouts.redial_min : *expected_by_);
   }
-  if (purpose_ == Purpose::kConnect && peer_.ShareConnection(std::nullopt)) return;
+  if (purpose_ == Purpose::kConnect && peer_.ShareConnection(duplicate_at_)) {
+    duplicate_at_.reset();
+    return Plan();
+  }
   const Timeouts& timeouts = context_.options.timeouts;
   started_ = context_.clock->Now();
   if (purpose_ == Purpose::kConnect && in_vain_ == 0) peer_.SetAwaitsNode(true);
@@ -350,6 +384,9 @@ void Dialer::Attempt() {
   if (!token.ok()) return Failed(token.status());
   DialRequest request;
   request.address = Address();
+  beside_ = purpose_ == Purpose::kConnect && connected;
+  // The name's first address may be that of the draining server.
+  if (peer_.NewestDrainingLink() != 0) request.first_address = context_.Random();
   if (peer_.guest() != nullptr) request.service_name = peer_.guest()->service_name;
   request.io = &loop_.io();
   request.host = peer_.host();
@@ -378,7 +415,8 @@ void Dialer::OnDialled(uint64_t attempt, DialResult result) {
     return Failed(why);
   }
   // The peer's dial has been quicker. The loss of that connection begins the next attempt.
-  if (purpose_ == Purpose::kConnect && peer_.state() == ConnectionState::kConnected) return;
+  if (purpose_ == Purpose::kConnect && peer_.state() == ConnectionState::kConnected && !beside_)
+    return;
   // Another one: what was shown for the upgrade may be over by now.
   const absl::StatusOr<std::string> token = context_.credentials.MakeToken(OwnName(), peer_.host());
   if (!token.ok()) return Failed(token.status());

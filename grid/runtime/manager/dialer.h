@@ -27,9 +27,6 @@
 
 namespace grid::internal {
 
-// Marks the error of a dial that the remote node refused in its ConnectResponse.
-inline constexpr char kRefusedDialPayload[] = "grid/refused-dial";
-
 class ManagerContext;
 class ManagerCore;
 class Peer;
@@ -57,9 +54,7 @@ class Dialer {
   // Drops the dial in flight and the pause, and dials at once if there is no connection.
   void Restart();
   // A call of the program has found no connection.
-  void OnDemand() {
-    if (no_listener_ || IsJoinerInDemand()) Plan();
-  }
+  void OnDemand();
 
  private:
   class Exchange;
@@ -96,13 +91,15 @@ class Dialer {
   Duration first_pause_{0};
   bool no_listener_ = false;  // at the last attempt
   bool extra_ = false;        // the last attempt
+  bool beside_ = false;       // the last attempt has begun beside a link to a draining server
   const TimePoint created_;
   TimePoint started_;  // the last attempt
   unsigned slow_ = 0;  // attempts in a row that have timed out in their handshake
   Share unreachable_, first_dial_;
-  uint64_t attempt_ = 0;                     // a late result of an earlier one is dropped
-  unsigned in_vain_ = 0;                     // attempts since a connection that has worked
-  bool only_ = false;                        // DialerIntroduction::only, for the next attempt
+  uint64_t attempt_ = 0;  // a late result of an earlier one is dropped
+  unsigned in_vain_ = 0;  // attempts since a connection that has worked
+  // The process that has refused us as a duplicate. The next attempt shares its link, or states `only`.
+  std::optional<InstanceId> duplicate_at_;
   std::optional<TimePoint> expected_by_;     // when the peer should have dialed
   std::shared_ptr<DialCanceller> dialling_;  // while Network::Dial is under way
   std::unique_ptr<Exchange> exchange_;

@@ -122,6 +122,7 @@ void Incoming::OnMessage(BytesView message) {
   if (const ClusterRules* const rules = core_->cluster_rules(); rules != nullptr && !member) {
     introduction.claim = rules->OwnClaim();
   }
+  introduction.draining = !member && core_->program_calls() == nullptr;
   Activity serving = core_->serving();
   if (serving == nullptr) return;  // we have drained: Cancel comes next
   if (member && peer == nullptr) {

@@ -37,7 +37,8 @@ struct AcceptorIntroduction {
   std::string name = {};     // of the node that answers, as its program wrote it
   std::string refusal = {};  // the label of a refusal, such as the ones below
   ClusterClaim claim = {};   // only for clients
-  MSGPACK_DEFINE_MAP(name, refusal, claim);
+  bool draining = false;     // only for clients: the notice of a drain follows
+  MSGPACK_DEFINE_MAP(name, refusal, claim, draining);
 };
 
 inline constexpr std::string_view kWrongNode = "wrong-node";

@@ -452,6 +452,7 @@ bool ManagerCore::IsNodeName(const std::string& host) const {
 
 PeerWatch ManagerCore::WatchPeers(std::function<void(const PeerEvent&)> function,
                                   PeerEvents::Guests guests) {
+  if (guests == PeerEvents::Guests::kWithout) program_watches_ = true;
   return Inherited() ? PeerWatch() : events_.Watch(std::move(function), guests, activity());
 }
 
@@ -617,10 +618,9 @@ std::vector<Caller> ManagerCore::Connections() const {
   const PeerList peers = AllPeers();
   lock.unlock();
   for (const auto& peer : peers) {
-    const std::shared_ptr<const Caller> remote = peer->Remote();
+    if (peer->is_self()) continue;
     // A connection that two names share is listed under the one that has made it.
-    const bool own = remote->connection != 0 && remote->host == peer->host();
-    if (own && !peer->is_self()) connections.push_back(*remote);
+    for (const std::shared_ptr<Link>& link : peer->Links()) connections.push_back(link->caller());
   }
   std::sort(connections.begin(), connections.end(),
             [](const Caller& a, const Caller& b) { return a.connection < b.connection; });

@@ -23,6 +23,7 @@
 #include "grid/options.h"
 #include "grid/runtime/access/settings_watch.h"
 #include "grid/runtime/io/activity.h"
+#include "grid/runtime/io/service_manager.h"
 #include "grid/runtime/link/manager_context.h"
 #include "grid/runtime/manager/acceptor.h"
 #include "grid/runtime/manager/dialer.h"
@@ -49,6 +50,11 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // Stops, then calls `stopped` on the thread that ends last; inside this call when nothing runs.
   void StopAsync(absl::AnyInvocable<void()> stopped);
   void Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped);
+  // Makes the server fail its readiness check, and then blocks for `delay`.
+  void LeaveBalancer(std::chrono::milliseconds delay);
+  bool leaving() const { return leaving_; }
+  // RunUntilSignal, with a warning if the program stops the manager instead of sending the signal.
+  absl::Status ServeUntilSignal(const ServiceSteps& steps);
   // The first step of a node's stop: drains the program's handlers, while the library's own go on
   // serving. The result expires when the calls that were running have ended.
   std::weak_ptr<void> DrainProgram();
@@ -119,6 +125,11 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
 
   // Manager::WatchPeers.
   PeerWatch WatchPeers(std::function<void(const PeerEvent&)> function, PeerEvents::Guests guests);
+  // Whether this is a client that may leave a draining server: see ManagerOptions::move_on_drain.
+  bool MovesOnDrain() const {
+    return context_.options.client && cluster_rules_ == nullptr &&
+           context_.options.move_on_drain.value_or(!program_watches_);
+  }
   PeerEvents& events() { return events_; }
   // Makes this manager a part of a cluster. Must be called before Start.
   void SetClusterRules(std::shared_ptr<ClusterRules> rules) { cluster_rules_ = std::move(rules); }
@@ -198,6 +209,9 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // For each loop, the requests of ListCalls that it has yet to run.
   std::vector<std::atomic<int>> listings_ = std::vector<std::atomic<int>>(context_.loops->size());
   std::atomic<bool> draining_{false};
+  std::atomic<bool> leaving_{false};
+  std::atomic<bool> awaits_signal_{false};
+  std::atomic<bool> program_watches_{false};
   std::atomic<StartFailure> start_failure_{StartFailure::kNone};
   std::mutex join_mutex_;  // held by Join while it waits
   mutable std::mutex mutex_;

@@ -3,6 +3,7 @@
 #include <map>
 #include <mutex>
 #include <string>
+#include <thread>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -43,6 +44,28 @@ void LogDrainLimit(LogSink& log, const CallsInFlight& calls) {
 
 }  // namespace
 
+absl::Status ManagerCore::ServeUntilSignal(const ServiceSteps& steps) {
+  ServiceSteps noting = steps;
+  noting.start = [&] {
+    const absl::Status started = steps.start();
+    awaits_signal_ = started.ok();
+    return started;
+  };
+  noting.stop = [&] {
+    awaits_signal_ = false;
+    return steps.stop();
+  };
+  return RunUntilSignal(noting);
+}
+
+void ManagerCore::LeaveBalancer(std::chrono::milliseconds delay) {
+  leaving_ = true;
+  if (delay.count() <= 0 || !IsRunning()) return;
+  context_.Log(LogLevel::kInfo, absl::StrCat("leaving: no longer ready, but serving for ",
+                                             delay.count(), " ms before the drain"));
+  std::this_thread::sleep_for(delay);
+}
+
 void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped) {
   if (Inherited()) return stopped();
   constexpr std::chrono::milliseconds kLongest{UINT32_MAX};
@@ -68,7 +91,8 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
   if (calls != nullptr) LogDrain(*this);
   context_.loops->PostIfRunning(
       0, [self = shared_from_this(), activity, deadline] { self->StartDrainTimer(deadline); });
-  for (const auto& peer : peers) peer->PostToLink([deadline](Link& link) { link.Drain(deadline); });
+  for (const auto& peer : peers)
+    peer->PostToLinks([deadline](Link& link) { link.Drain(deadline); });
 }
 
 std::weak_ptr<void> ManagerCore::DrainProgram() {
@@ -81,7 +105,7 @@ std::weak_ptr<void> ManagerCore::DrainProgram() {
   }
   if (calls != nullptr) LogDrain(*this);
   for (const auto& peer : peers)
-    peer->PostToLink([calls](Link& link) { link.DrainProgram(calls); });
+    peer->PostToLinks([calls](Link& link) { link.DrainProgram(calls); });
   return calls;
 }
 
@@ -147,6 +171,11 @@ void ManagerCore::BeginStop(absl::AnyInvocable<void()> stopped) {
       activity_ = nullptr;
       serving = std::move(serving_);
     }
+  }
+  if (awaits_signal_.exchange(false)) {
+    context_.Log(LogLevel::kWarning,
+                 "the program has stopped the manager, but Serve returns only after SIGTERM or "
+                 "SIGINT; to end Serve, call raise(SIGTERM) instead of Stop");
   }
   context_.alarms->Close();
   acceptor_.Close();

@@ -82,8 +82,8 @@ void Peer::Connect(bool worked) {
 
 void Peer::NoteDemand() {
   // The end of an attempt in flight asks IsInDemand.
-  if (std::exchange(demanded_, true) ||
-      (state_ != ConnectionState::kConnectionError && state_ != ConnectionState::kUnconnected))
+  if (std::exchange(demanded_, true) || (state_ != ConnectionState::kConnectionError &&
+                                         state_ != ConnectionState::kUnconnected && !MayMove()))
     return;
   home_.PostIfRunning([self = shared_from_this()] {
     if (self->dialer_ != nullptr) self->dialer_->OnDemand();
@@ -98,7 +98,7 @@ bool Peer::IsInDemand() const {
 void Peer::OnAttempt() {
   std::lock_guard lock(mutex_);
   demanded_ = false;
-  if (state_ != ConnectionState::kShutdown && link_ == nullptr)
+  if (state_ != ConnectionState::kShutdown && Current() == nullptr)
     state_ = ConnectionState::kConnecting;
 }
 
@@ -110,7 +110,7 @@ void Peer::OnAttemptFailed(const absl::Status& why, bool extra) {
   bool logs;
   {
     std::lock_guard lock(mutex_);
-    if (state_ == ConnectionState::kShutdown || link_ != nullptr) return;
+    if (state_ == ConnectionState::kShutdown || Current() != nullptr) return;
     state_ = ConnectionState::kConnectionError;
     last_error_ = cause;
     same_name_ = why.GetPayload(kSameNamePayload).has_value();
@@ -211,10 +211,12 @@ void Peer::Establish(Established established) {
       IoLoop& loop = *established.loop;
       return loop.Post([dropped = std::move(established)] {});
     }
-    old = link_;
+    // A client retires its link to another process instead of closing it.
+    if (!context_.options.client || last_instance_ == established.instance) old = link_;
     if (old != nullptr && last_instance_ != established.instance) displaced_ = last_instance_;
     // The ordered calls of an earlier link must not start after ours, even if another Peer had it.
-    if (old == nullptr && owns_name() && !ended()) old = context_.links.Find(host_);
+    if (link_ == nullptr && retired_.empty() && owns_name() && !ended())
+      old = context_.links.Find(host_);
   }
   if (old == nullptr) return Install(std::move(established));
 
@@ -254,6 +256,7 @@ void Peer::Install(Established established) {
   config.session.stream_ping_interval = options.timeouts.stream_ping;
   config.session.first_generation = static_cast<uint32_t>(context_.Random());
   config.session.wall_start = context_.clock->WallNow();
+  if (established.draining) config.peer_drain = DrainScope::kProgram;
   config.write_stall = options.timeouts.write_stall;
   config.direct_writes = options.io_contexts.empty() && options.network == nullptr;
 
@@ -284,6 +287,7 @@ void Peer::Install(Established established) {
       });
       return;
     }
+    const bool moves = options.client && Retire(established.activity);
     if (link_ == nullptr) {
       link = std::make_shared<Link>(config, context_, loop, std::move(caller),
                                     std::move(established.transport), shared_from_this(),
@@ -300,7 +304,6 @@ void Peer::Install(Established established) {
       if (kind_ == Kind::kMember && origin_.remote == host_) name_confirmed_ = true;
       connected_at_ = now;
       if (kind_ == Kind::kMember) core_->mesh().last_connected = now;
-      peer_drain_ = DrainScope::kNone;
       state_ = ConnectionState::kConnected;
       last_error_.clear();
       dial_error_ = absl::OkStatus();
@@ -311,21 +314,27 @@ void Peer::Install(Established established) {
       if (last_instance_.has_value()) {
         restarted = *last_instance_ == established.instance ? " again" : ", which has restarted";
       }
+      if (moves) restarted = ", at another process; running calls finish at the draining one";
       last_instance_ = established.instance;
-      waiting = waiters_.TakeAll();
+      waiting = TakeWaitersFor(*link);
     }
   }
   // Another connection was installed meanwhile, on another loop: this one replaces it.
   if (link == nullptr) return Establish(std::move(established));
   local_[loop.index()] = link.get();
-  link_loop_.store(&loop, std::memory_order_release);
-  context_.Log(level(), absl::StrCat("connected to ", host_, restarted));
+  if (!established.draining) link_loop_.store(&loop, std::memory_order_release);
+  context_.Log(level(), absl::StrCat("connected to ", host_, restarted,
+                                     established.draining ? "; it is draining" : ""));
   if (Report(PeerEvent::Kind::kConnected, *link, absl::OkStatus(), link->activity()))
     link->DeferHandlersBehind(context_.loops->at(0));
   const bool writing = established.writing && !established.parked->written();
   if (established.writing && !writing) established.first = Buffer();
   link->Start(std::move(established.first), writing);
   for (Waiter& waiter : waiting) waiter.ready(link);
+  if (established.draining) {
+    FailCallsThatAwaitFirstDial();
+    OnDrainNotice(*link);
+  }
   if (const auto deadline = core_->drain_deadline()) link->Drain(*deadline);
   if (core_->program_calls() == nullptr) link->DrainProgram(nullptr);
   link->Changed();
@@ -336,13 +345,14 @@ void Peer::Install(Established established) {
 void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) {
   std::shared_ptr<Link> keep;  // not destroyed under the lock
   Activity serving;
-  local_[link.loop().index()] = nullptr;
+  if (Link*& local = local_[link.loop().index()]; local == &link) local = nullptr;
+  if (OnRetiredLinkDown(link, why, cause)) return;
   const bool replaced_by_peer = cause == kClosePeerReplaced;
   bool redial = false;
   bool orderly = false;
   const TimePoint now = context_.clock->Now();
   Duration lasted;
-  std::vector<std::weak_ptr<Peer>> aliases;
+  Aliases aliases;
   {
     std::lock_guard lock(mutex_);
     if (link_.get() != &link) return;
@@ -353,8 +363,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     keep = std::move(link_);
     link_ = nullptr;
     serving = std::move(serving_);
-    orderly = std::exchange(peer_drain_, DrainScope::kNone) == DrainScope::kAll ||
-              state_ == ConnectionState::kShutdown;
+    orderly = link.peer_drain() == DrainScope::kAll || state_ == ConnectionState::kShutdown;
     AddCounters(link.counters(), &totals_);
     Count(replaced_by_peer ? kClosePeerClosed : cause);
     // The end that accepts presents no token, so a reverse dial would let a revoked peer in again.
@@ -376,9 +385,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
                             warns && is_client() ? link.caller().Describe() : host_, ": ",
                             std::string(why.message())));
   Report(PeerEvent::Kind::kDisconnected, link, why, link.activity());
-  for (const auto& weak : aliases) {
-    if (const auto alias = weak.lock()) alias->OnSharedLinkDown(why, link.activity());
-  }
+  ReportDownTo(aliases, link, why);
   if (is_client()) {
     core_->OnClientGone(*this);
     Shutdown(why, link.activity());
@@ -396,15 +403,17 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   home_.loop().Post([self = shared_from_this(), worked] { self->Connect(worked); });
 }
 
-void Peer::PostToLink(absl::AnyInvocable<void(Link&)> use) {
-  std::shared_ptr<Link> link;
-  {
-    std::lock_guard lock(mutex_);
-    link = link_;
-  }
-  if (link == nullptr) return;
-  link->loop().Post(
-      [link, use = std::move(use), activity = core_->activity()]() mutable { use(*link); });
+std::vector<std::shared_ptr<Link>> Peer::Links() const {
+  std::vector<std::shared_ptr<Link>> links;
+  std::lock_guard lock(mutex_);
+  for (const RetiredLink& retired : retired_) links.push_back(retired.link);
+  if (link_ != nullptr) links.push_back(link_);
+  return links;
+}
+
+void Peer::PostToLinks(const std::function<void(Link&)>& use) {
+  for (const std::shared_ptr<Link>& link : Links())
+    link->loop().Post([link, use, activity = core_->activity()] { use(*link); });
 }
 
 void Peer::HoldUntilIdle(const Activity& serving) {
@@ -424,16 +433,23 @@ void Peer::OnLinkDrained(Link& link) {
   Activity serving;  // not given up under the lock
   std::lock_guard lock(mutex_);
   if (link_.get() == &link) serving = std::move(serving_);
+  for (RetiredLink& retired : retired_) {
+    if (retired.link.get() == &link) serving = std::move(retired.serving);
+  }
 }
 
-void Peer::OnPeerDraining(Link& link, DrainScope scope) {
-  {
-    std::lock_guard lock(mutex_);
-    if (link_.get() != &link) return;
-    if (std::exchange(peer_drain_, scope) != DrainScope::kNone) return;
-    link_loop_.store(nullptr, std::memory_order_release);
+void Peer::OnPeerDraining(Link& link, bool known) {
+  std::unique_lock lock(mutex_);
+  if (link_.get() != &link) return;
+  link_loop_.store(nullptr, std::memory_order_release);
+  const Aliases aliases = aliases_;
+  lock.unlock();
+  if (!known)
+    context_.Log(guest() ? LogLevel::kDebug : LogLevel::kInfo, absl::StrCat(host_, kPeerDrains));
+  OnDrainNotice(link);
+  for (const auto& weak : aliases) {
+    if (const auto alias = weak.lock()) alias->OnDrainNotice(link);
   }
-  context_.Log(guest() ? LogLevel::kDebug : LogLevel::kInfo, absl::StrCat(host_, kPeerDrains));
 }
 
 void Peer::Shutdown(const absl::Status& why, Activity activity) {
@@ -453,7 +469,7 @@ void Peer::Replace(Activity activity) {
 
 void Peer::End(const absl::Status& why, Activity activity, std::string_view cause) {
   std::vector<Waiter> waiting;
-  std::shared_ptr<Link> link, shared;
+  std::shared_ptr<Link> shared;
   {
     std::lock_guard lock(mutex_);
     shared = std::move(shared_link_);
@@ -462,7 +478,6 @@ void Peer::End(const absl::Status& why, Activity activity, std::string_view caus
     shutdown_why_ = why;
     place_.reset();
     waiting = waiters_.TakeAll();
-    link = link_;
   }
   if (shared != nullptr) Report(PeerEvent::Kind::kDisconnected, *shared, why, activity);
   const absl::Status unsent = WithDelivery(why, Delivery::kNotSent);
@@ -472,23 +487,22 @@ void Peer::End(const absl::Status& why, Activity activity, std::string_view caus
     self->renewer_.reset();
     self->wait_timer_.reset();
   });
-  if (link == nullptr) return;
-  link->loop().Post(
-      [link, why, activity, cause] { link->Close(why, CloseCode::kGoingAway, cause); });
+  for (const std::shared_ptr<Link>& link : Links()) {
+    link->loop().Post(
+        [link, why, activity, cause] { link->Close(why, CloseCode::kGoingAway, cause); });
+  }
 }
 
 bool Peer::Disconnect(uint64_t connection) {
-  std::shared_ptr<Link> link;
-  {
-    std::lock_guard lock(mutex_);
-    link = link_;
+  for (const std::shared_ptr<Link>& link : Links()) {
+    if (link->caller().connection != connection) continue;
+    link->home().PostIfRunning([link] {
+      link->Close(DisconnectedError("closed by an operator", Delivery::kMaybeExecuted),
+                  CloseCode::kPolicyViolation, "close-by-operator");
+    });
+    return true;
   }
-  if (link == nullptr || link->caller().connection != connection) return false;
-  link->home().PostIfRunning([link] {
-    link->Close(DisconnectedError("closed by an operator", Delivery::kMaybeExecuted),
-                CloseCode::kPolicyViolation, "close-by-operator");
-  });
-  return true;
+  return false;
 }
 
 // --- Looking ---
@@ -496,8 +510,7 @@ bool Peer::Disconnect(uint64_t connection) {
 std::shared_ptr<const Caller> Peer::Remote() const {
   if (!Inherited()) {
     std::lock_guard lock(mutex_);
-    const std::shared_ptr<Link>& link = link_ != nullptr ? link_ : shared_link_;
-    if (link != nullptr) return {link, &link->caller()};
+    if (const std::shared_ptr<Link>& link = Current()) return {link, &link->caller()};
   }
   return std::make_shared<const Caller>(Caller{.host = host_});
 }
@@ -533,63 +546,16 @@ ConnectionStats Peer::Stats() const {
   stats.state = state_;
   stats.error = last_error_;
   stats.same_name = same_name_ ? 1 : 0;
+  for (const RetiredLink& retired : retired_) {
+    AddCounters(retired.link->counters(), &stats);
+    AddGauges(retired.link->counters(), context_.clock->Now(), &stats);
+  }
+  stats.peer_draining = 0;  // it describes the link that takes new calls
   if (link_ != nullptr) {
     AddCounters(link_->counters(), &stats);
     AddGauges(link_->counters(), context_.clock->Now(), &stats);
   }
   return stats;
-}
-
-// --- Sharing ---
-
-// A client that knows one node under several names has one connection to it. The node keeps
-// only one for each client, so a second one would evict the first.
-bool Peer::ShareConnection(const std::optional<InstanceId>& instance) {
-  if (kind_ != Kind::kMember || !context_.options.client) return false;
-  const Activity activity = core_->activity();
-  if (activity == nullptr) return false;
-  for (const std::shared_ptr<Peer>& other : core_->NamedPeers()) {
-    const std::shared_ptr<Link> link = other.get() != this ? other->Lend(*this, instance) : nullptr;
-    if (link == nullptr) continue;
-    std::lock_guard lock(mutex_);
-    if (state_ == ConnectionState::kShutdown) return true;
-    shared_link_ = link;
-    state_ = ConnectionState::kConnected;
-    last_error_.clear();
-    dial_error_ = absl::OkStatus();
-    // Under the lock, so that the event of a Shutdown on another thread follows this one.
-    Report(PeerEvent::Kind::kConnected, *link, absl::OkStatus(), activity);
-    link->PostFunction([link, activity, waiting = waiters_.TakeAll()]() mutable {
-      for (Waiter& waiter : waiting) waiter.ready(link);
-    });
-    return true;
-  }
-  return false;
-}
-
-std::shared_ptr<Link> Peer::Lend(Peer& alias, const std::optional<InstanceId>& instance) {
-  std::lock_guard lock(mutex_);
-  const bool same =
-      instance.has_value() ? last_instance_ == instance : origin_.remote == alias.host_;
-  if (link_ == nullptr || !same) return nullptr;
-  aliases_.push_back(alias.weak_from_this());
-  return link_;
-}
-
-void Peer::OnSharedLinkDown(const absl::Status& why, const Activity& activity) {
-  // On the home loop, so that ShareConnection has returned.
-  home_.loop().Post([self = shared_from_this(), why, activity] {
-    std::shared_ptr<Link> link;
-    {
-      std::lock_guard lock(self->mutex_);
-      link = std::move(self->shared_link_);
-      if (link == nullptr) return;
-      self->state_ = ConnectionState::kConnecting;
-      self->last_error_ = std::string(why.message());
-    }
-    self->Report(PeerEvent::Kind::kDisconnected, *link, why, activity);
-    self->Connect(false);
-  });
 }
 
 }  // namespace grid::internal

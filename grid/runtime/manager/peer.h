@@ -13,6 +13,9 @@
 //                      kConnected
 //
 // A side that only waits to be dialed goes from kUnconnected to kConnected, and back to kConnecting.
+//
+// A client may dial again while its server drains. If another process responds, the Peer *retires* its
+// link, which carries its running calls until the server closes it (peer_successor.cc).
 #ifndef GRID_GRID_RUNTIME_MANAGER_PEER_H_
 #define GRID_GRID_RUNTIME_MANAGER_PEER_H_
 
@@ -20,6 +23,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -35,6 +39,7 @@
 #include "grid/base/log_limit.h"
 #include "grid/base/retry_budget.h"
 #include "grid/loop/loop_timer.h"
+#include "grid/mux/session_host.h"
 #include "grid/options.h"
 #include "grid/peer_watch.h"
 #include "grid/runtime/access/credentials.h"
@@ -52,12 +57,16 @@
 
 namespace grid {
 struct CallArgs;
+class StreamEnd;
 }  // namespace grid
 
 namespace grid::internal {
 
 class ManagerCore;
 class Dialer;
+class Peer;
+
+using PeerList = std::vector<std::shared_ptr<Peer>>;
 
 // Handles a transport between its handshake and its Link, while the previous Link ends. Notes
 // whether the connection was closed meanwhile. Drops messages: an accepted connection can bring
@@ -99,6 +108,7 @@ struct Established {
   CallerIdentity identity;                      // of the remote process
   Proof proof;                                  // of that identity
   Origin origin;
+  bool draining = false;  // AcceptorIntroduction::draining
 };
 
 // `timeout` after `now`, which is cut to the 49 days that the protocol can express.
@@ -164,8 +174,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void EndRelay(Activity activity);
   // The same for a client whose place another Peer has taken.
   void Replace(Activity activity);
-  // Calls `use` on the thread of the connection, if there is one. Any thread.
-  void PostToLink(absl::AnyInvocable<void(Link&)> use);
+  // The connections that this Peer has made, including retired ones.
+  std::vector<std::shared_ptr<Link>> Links() const;
+  // Calls `use` for each of those, on its thread. Any thread.
+  void PostToLinks(const std::function<void(Link&)>& use);
   // For our own node, after Drain: holds `serving` until no call to it is left.
   void HoldUntilIdle(const Activity& serving);
 
@@ -193,16 +205,19 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void StartAttempt(HandlerId handler, PayloadRef payload, const CallMeta& meta, TimePoint deadline,
                     Priority priority, ReplyHandler completion,
                     const std::shared_ptr<CallCancellation>& cancellation);
+  // With a `group`, a stream that waits does so here only for the first dial, and then at all these peers.
   absl::StatusOr<Stream> OpenStream(HandlerId handler, const SubrouteId* subroute,
                                     BytesView initial, const StreamOptions& options,
-                                    const OutcomeReport& report = {});
-  void StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler handler);
+                                    const OutcomeReport& report = {}, const PeerList& group = {});
+  // With `first_dial`, it fails instead of waiting for any later dial.
+  void StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler handler,
+                          bool first_dial = false);
 
   // The manager's client interceptors; null if it has none.
   const InterceptorChain* interceptors() const { return interceptors_; }
   // The process at the other end. Without a connection only its `host` is set.
   std::shared_ptr<const Caller> Remote() const;
-  // Closes the present connection if it has this number, and says whether it has.
+  // Closes the connection that has this number, and says whether there is one.
   bool Disconnect(uint64_t connection);
 
   // Our credentials have changed: proves the new ones, if we have dialed and the peer revokes.
@@ -211,7 +226,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool Renew(const InstanceId& instance, const CallerIdentity& identity, Proof proof);
   // For the Dialer: an attempt at a renewal is over.
   void OnRenewalEnded(const absl::Status& outcome);
-  // Closes the connection if its proof has been revoked, and ends the streams that the rules deny.
+  // Closes each connection whose proof has been revoked, and ends the streams that the rules deny.
   void ApplyRevocations();
   // Whether the credentials of the connection with this number would admit the member `name`.
   bool WouldAdmitMember(uint64_t connection, const std::string& name) const;
@@ -219,6 +234,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   ConnectionState state() const;
   // Whether a call would be sent now, or in a moment.
   bool TakesCalls() const;
+  bool drains() const {
+    std::lock_guard lock(mutex_);
+    return PeerDrain() != DrainScope::kNone;
+  }
   // Fails as an unordered call would, if the first dial has not ended yet.
   absl::Status CheckTried();
   // Whether writes to the connection have made no progress for a while.
@@ -280,22 +299,51 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void OnNotDialed();
   // For a client: uses the connection that another Peer has to the same node, for as long as that
   // lasts. That node is the process `instance`, or else the one whose own name is host(). False if
-  // there is no such connection.
+  // there is no such connection. A draining connection does not replace the present one.
   bool ShareConnection(const std::optional<InstanceId>& instance);
+  // Whether the server drains, and calls want another process at its address.
+  bool SeeksSuccessor() const;
+  // Whether ordered calls are in flight, which calls to a successor could overtake.
+  bool HasOrderedCalls() const;
+  // The greatest Caller::connection of the draining links, which a dial must not replace; 0: none.
+  uint64_t NewestDrainingLink() const;
 
  private:
   using Waiter = WaitingCall;
+  using Aliases = std::vector<std::weak_ptr<Peer>>;
+  // A link to a draining server that has a successor, with the fields that it had in the Peer.
+  struct RetiredLink {
+    std::shared_ptr<Link> link;
+    Activity serving;
+    Proof proof;
+    Aliases aliases;
+  };
 
   void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) override;
   void OnLinkDrained(Link& link) override;
-  void OnPeerDraining(Link& link, DrainScope scope) override;
+  void OnPeerDraining(Link& link, bool known) override;
+  // The link that takes new calls: our own, or a shared one. May be null.
+  const std::shared_ptr<Link>& Current() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return link_ != nullptr ? link_ : shared_link_;
+  }
+  DrainScope PeerDrain() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Whether the server drains, and this client may look for another one.
+  bool MayMove() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void OnDrainNotice(const Link& link);
+  // Home loop. Stops using the current link for new calls. Returns false if there is none.
+  bool Retire(const Activity& activity) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Returns false if `link` is not retired.
+  bool OnRetiredLinkDown(Link& link, const absl::Status& why, std::string_view cause);
+  // For a new link. The program's calls go on waiting if its peer drains.
+  std::vector<Waiter> TakeWaitersFor(const Link& link) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // `worked`: the connection before was a good one, so there is no pause.
   void Connect(bool worked);
   bool YieldsToLink(const InstanceId& instance, const Origin& origin) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the link if it leads to the node that `alias` looks for, and reports its end to `alias`.
-  std::shared_ptr<Link> Lend(Peer& alias, const std::optional<InstanceId>& instance);
-  void OnSharedLinkDown(const absl::Status& why, const Activity& activity);
+  std::shared_ptr<Link> Lend(Peer& alias, const std::optional<InstanceId>& instance,
+                             bool also_draining);
+  static void ReportDownTo(const Aliases& aliases, Link& link, const absl::Status& why);
   // Returns the result of PeerEvents::Report.
   bool Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
               const Activity& activity) const;
@@ -323,6 +371,11 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   absl::Status DrainingError() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::StatusOr<uint64_t> Wait(const UnsentCall& call, TimePoint until, Waiter::Ready ready,
                                 bool awaits_first_dial = false);
+  // Waits at all peers, and calls `ready` once: with the first link, or with the last error.
+  static void WaitForAny(const PeerList& group, const UnsentCall& call, TimePoint until,
+                         StreamEnd& end, Waiter::Ready ready);
+  // Withdraws the waiter `number` once the stream has opened or ended.
+  void WithdrawAfterWait(StreamEnd& end, uint64_t number);
   // Whether this side is going to dial while there is no connection.
   bool WillDial() const;
   // Whether there has been neither a connection nor a failed dial.
@@ -342,11 +395,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
     ++totals_.drops[std::string(drop)];
   }
   // The connection that takes new calls to the library's handlers, or to the program's.
-  std::shared_ptr<Link> Usable(bool of_library) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    if (peer_drain_ == DrainScope::kAll) return nullptr;
-    if (peer_drain_ == DrainScope::kProgram && !of_library) return nullptr;
-    return link_ != nullptr ? link_ : shared_link_;
-  }
+  std::shared_ptr<Link> Usable(bool of_library) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // The error of a call that does not wait. Counts the call if the peer drains.
   absl::Status NotConnected() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void CancelRequest(const std::shared_ptr<CallCancellation>& cancellation);
@@ -390,12 +439,12 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   TimePoint lost_at_ ABSL_GUARDED_BY(mutex_) = TimePoint::min();  // the last link
   // Whether the peer speaks the extension `identity`; nothing before the first handshake.
   std::optional<bool> has_identity_ ABSL_GUARDED_BY(mutex_);
-  std::shared_ptr<Link> shared_link_ ABSL_GUARDED_BY(mutex_);         // of another Peer
-  std::vector<std::weak_ptr<Peer>> aliases_ ABSL_GUARDED_BY(mutex_);  // they share link_
-  Activity serving_ ABSL_GUARDED_BY(mutex_);       // of link_, until our drain is over
-  Proof proof_ ABSL_GUARDED_BY(mutex_);            // of link_
-  bool renewing_ ABSL_GUARDED_BY(mutex_) = false;  // the first attempt has not ended
-  DrainScope peer_drain_ ABSL_GUARDED_BY(mutex_) = DrainScope::kNone;  // of link_'s peer
+  std::shared_ptr<Link> shared_link_ ABSL_GUARDED_BY(mutex_);  // of another Peer
+  Aliases aliases_ ABSL_GUARDED_BY(mutex_);                    // they share link_
+  std::vector<RetiredLink> retired_ ABSL_GUARDED_BY(mutex_);   // oldest first
+  Activity serving_ ABSL_GUARDED_BY(mutex_);                   // of link_, until our drain is over
+  Proof proof_ ABSL_GUARDED_BY(mutex_);                        // of link_
+  bool renewing_ ABSL_GUARDED_BY(mutex_) = false;              // the first attempt has not ended
   WaitingCalls waiters_ ABSL_GUARDED_BY(mutex_){context_.options.limits, host_};
   bool demanded_ ABSL_GUARDED_BY(mutex_) = false;  // since the last attempt began
   std::string last_error_ ABSL_GUARDED_BY(mutex_);

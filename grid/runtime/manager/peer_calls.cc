@@ -171,6 +171,16 @@ bool Peer::TakeRetry(HandlerId handler, const SubrouteId* subroute) {
   return false;
 }
 
+DrainScope Peer::PeerDrain() const {
+  return Current() != nullptr ? Current()->peer_drain() : DrainScope::kNone;
+}
+
+std::shared_ptr<Link> Peer::Usable(bool of_library) const {
+  const DrainScope drain = PeerDrain();
+  const bool takes = drain == DrainScope::kNone || (drain == DrainScope::kProgram && of_library);
+  return takes ? Current() : nullptr;
+}
+
 Link* Peer::LinkHere() const {
   IoLoop* const loop = link_loop_.load(std::memory_order_acquire);
   return loop != nullptr && loop->RunningHere() ? local_[loop->index()] : nullptr;
@@ -324,7 +334,7 @@ void Peer::CancelRequest(const std::shared_ptr<CallCancellation>& cancellation) 
 
 absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* subroute,
                                         BytesView initial, const StreamOptions& options,
-                                        const OutcomeReport& report) {
+                                        const OutcomeReport& report, const PeerList& group) {
   if (absl::Status valid = CheckCall(handler, options.compression); !valid.ok()) return valid;
   if (options.timeout.count() < 0) {
     return WithDelivery(absl::DeadlineExceededError("the timeout is negative"), Delivery::kNotSent);
@@ -387,19 +397,43 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   }
   if (!is_self()) end->set_waits_for_connection();
   auto shared = std::shared_ptr<OpenTask>(std::move(open));
-  const auto number =
-      Wait(call, until,
-           [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> ready) {
-             if (!ready.ok()) return shared->Fail(*self, ready.status());
-             shared->Run(**ready);
-           });
-  if (!number.ok()) return unsent(number.status());
-  if (*number != 0) {
-    end->IfNeverOpened(IfAlive(
-        this, &Peer::EndWaiter, *number,
-        WithDelivery(absl::CancelledError("the stream was cancelled"), Delivery::kNotSent)));
+  const auto run = [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> to) {
+    to.ok() ? shared->Run(**to) : shared->Fail(*self, to.status());
+  };
+  const auto moves_on = [has_group = !group.empty()](const absl::Status& why) {
+    return has_group && (absl::IsUnavailable(why) || absl::IsNotFound(why));
+  };
+  const auto next = [=](absl::StatusOr<std::shared_ptr<Link>> to) {
+    moves_on(to.status()) ? WaitForAny(group, call, until, *end, run) : run(std::move(to));
+  };
+  const auto number = Wait(call, until, next, /*awaits_first_dial=*/!group.empty());
+  if (number.ok()) {
+    WithdrawAfterWait(*end, *number);
+  } else if (moves_on(number.status())) {
+    next(number.status());
+  } else {
+    return unsent(number.status());
   }
   return Stream(std::move(end));
+}
+
+void Peer::WaitForAny(const PeerList& group, const UnsentCall& call, TimePoint until,
+                      StreamEnd& end, Waiter::Ready ready) {
+  const auto left = std::make_shared<std::atomic<int64_t>>(std::ssize(group));
+  const auto once = [left, first = std::make_shared<Waiter::Ready>(std::move(ready))](
+                        absl::StatusOr<std::shared_ptr<Link>> link) {
+    if (link.ok() ? left->exchange(0) > 0 : --*left == 0) (*first)(std::move(link));
+  };
+  for (const std::shared_ptr<Peer>& peer : group) {
+    const absl::StatusOr<uint64_t> number = peer->Wait(call, until, once);
+    number.ok() ? peer->WithdrawAfterWait(end, *number) : once(number.status());
+  }
+}
+
+void Peer::WithdrawAfterWait(StreamEnd& end, uint64_t number) {
+  if (number == 0) return;
+  end.AfterWait(IfAlive(this, &Peer::EndWaiter, number,
+                        NotSent(absl::CancelledError("the stream was cancelled"))));
 }
 
 // What no session would take is refused before it is copied; the session says and counts the same.
@@ -441,7 +475,7 @@ absl::Status Peer::NotConnected() {
   if (state_ == ConnectionState::kShutdown) {
     return WithDelivery(shutdown_why_, Delivery::kNotSent);
   }
-  if (peer_drain_ != DrainScope::kNone) return DrainingError();
+  if (PeerDrain() != DrainScope::kNone) return DrainingError();
   std::string cause = last_error_.empty() ? context_.loops->StartFailure() : ": " + last_error_;
   if (cause.empty()) cause = " yet; the option wait_for_ready waits for the connection";
   return DisconnectedError(absl::StrCat("not connected to ", host_, cause), Delivery::kNotSent);
@@ -484,7 +518,7 @@ absl::StatusOr<uint64_t> Peer::Wait(const UnsentCall& call, TimePoint until, Wai
     number = AddWaiter(until, {.call = call,
                                .ready = std::move(ready),
                                .awaits_first_dial = awaits_first_dial,
-                               .demands = call.handler().valid() && !of_library});
+                               .demands = !of_library && (call.handler().valid() || MayMove())});
   }
   if (number.ok()) WatchDeadlines();
   return number;
@@ -610,10 +644,11 @@ TimePoint Peer::EndDueWaiters(bool started, bool all) {
   std::vector<Waiter> due = started ? waiters_.TakeDue(now) : waiters_.TakeIf(ends);
   if (started) next = waiters_.line().next_deadline();
   if (due.empty()) return next;
+  const std::string cause = PeerDrain() != DrainScope::kNone ? "it is draining" : last_error_;
   const absl::Status why = NotSent(absl::Status(
       all ? absl::StatusCode::kFailedPrecondition : absl::StatusCode::kDeadlineExceeded,
       absl::StrCat("no connection to ", host_, all ? "" : " before the deadline",
-                   last_error_.empty() ? context_.loops->StartFailure() : ": ", last_error_)));
+                   cause.empty() ? context_.loops->StartFailure() : ": ", cause)));
   lock.unlock();
   for (Waiter& waiter : due)
     waiter.pauses&& started ? waiter.ready(std::shared_ptr<Link>()) : waiter.ready(why);
@@ -631,7 +666,8 @@ void Peer::ExpireWaiters() {
   wait_timer_->Set(next);
 }
 
-void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler handler) {
+void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler handler,
+                              bool first_dial) {
   if (Inherited()) return CompleteLater(home_, handler.With(InheritedError()));
   {
     std::lock_guard lock(mutex_);
@@ -639,6 +675,8 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
       return CompleteLater(home_, handler.With(absl::OkStatus()));
     }
   }
+  if (first_dial && !dials_)
+    return CompleteLater(home_, handler.With(absl::UnavailableError("the peer dials")));
   auto number = std::make_shared<std::atomic<uint64_t>>(0);
   auto slot = handler.cancellation_slot();
   if (slot.is_connected()) {
@@ -649,10 +687,12 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
   }
   auto shared = std::make_shared<WriteHandler>(std::move(handler));
   const TimePoint until = DeadlineAfter(context_.clock->Now(), timeout);
-  const auto waiting = Wait({.deadline = until}, until,
-                            [shared, home = home_](absl::StatusOr<std::shared_ptr<Link>> link) {
-                              CompleteLater(home, shared->With(link.status()));
-                            });
+  const auto waiting = Wait(
+      {.deadline = until}, until,
+      [shared, home = home_](absl::StatusOr<std::shared_ptr<Link>> link) {
+        CompleteLater(home, shared->With(link.status()));
+      },
+      first_dial);
   if (!waiting.ok()) return CompleteLater(home_, shared->With(waiting.status()));
   number->store(*waiting);
 }

@@ -10,6 +10,29 @@
 #include "handlers/delivery.h"
 
 namespace grid::internal {
+namespace {
+
+// `valid`: the result of checking the link's proof.
+void ApplyRevocationsTo(const std::shared_ptr<ManagerCore>& core, const std::shared_ptr<Link>& link,
+                        const absl::Status& valid) {
+  if (!valid.ok()) {
+    core->context().options.audit_log->Log(
+        LogLevel::kWarning, absl::StrCat("closing the connection of ", link->caller().Describe(),
+                                         ": ", valid.message()));
+  }
+  link->home().PostIfRunning([core, link, valid] {
+    if (!valid.ok()) {
+      const absl::string_view why = valid.message();
+      return link->Close(DisconnectedError({why.data(), why.size()}, Delivery::kMaybeExecuted),
+                         CloseCode::kPolicyViolation, kCloseRevoked);
+    }
+    if (!core->context().has_rules) return;
+    link->EndStreamsUnless(
+        [&](const CallRoute& route) { return core->context().CheckRules(link->caller(), route); });
+  });
+}
+
+}  // namespace
 
 void Peer::BeginRenewal() {
   {
@@ -57,31 +80,14 @@ void Peer::OnRenewalEnded(const absl::Status& outcome) {
 }
 
 void Peer::ApplyRevocations() {
-  std::shared_ptr<Link> link;
-  Proof proof;
+  std::vector<std::pair<std::shared_ptr<Link>, Proof>> proofs;
   {
     std::lock_guard lock(mutex_);
-    link = link_;
+    for (const RetiredLink& retired : retired_) proofs.emplace_back(retired.link, retired.proof);
     // A renewal may bring a certificate that we trust.
-    if (!renewing_) proof = proof_;
+    if (link_ != nullptr) proofs.emplace_back(link_, renewing_ ? Proof() : proof_);
   }
-  if (link == nullptr) return;
-  const absl::Status valid = proof.Check();
-  if (!valid.ok()) {
-    context_.options.audit_log->Log(
-        LogLevel::kWarning, absl::StrCat("closing the connection of ", link->caller().Describe(),
-                                         ": ", valid.message()));
-  }
-  link->home().PostIfRunning([core = core_, link, valid] {
-    if (!valid.ok()) {
-      const absl::string_view why = valid.message();
-      return link->Close(DisconnectedError({why.data(), why.size()}, Delivery::kMaybeExecuted),
-                         CloseCode::kPolicyViolation, kCloseRevoked);
-    }
-    if (!core->context().has_rules) return;
-    link->EndStreamsUnless(
-        [&](const CallRoute& route) { return core->context().CheckRules(link->caller(), route); });
-  });
+  for (const auto& [link, proof] : proofs) ApplyRevocationsTo(core_, link, proof.Check());
 }
 
 bool Peer::WouldAdmitMember(uint64_t connection, const std::string& name) const {

@@ -208,8 +208,8 @@ void PrepareRequest(Peer& peer, HandlerId handler, const SubrouteId* subroute,
 }
 
 absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const SubrouteId* subroute,
-                                    std::string_view path, BytesView initial,
-                                    StreamOptions options) {
+                                    std::string_view path, BytesView initial, StreamOptions options,
+                                    const PeerList& group) {
   const auto refuse = [&](const absl::Status& why) {
     peer.CountUnsent(handler, subroute, why);
     return NotSent(why);
@@ -217,7 +217,9 @@ absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const Subrout
   if (options.answered_by != nullptr) *options.answered_by = peer.host();
   Metadata merged;
   if (const absl::Status status = Inherit(options, merged); !status.ok()) return refuse(status);
-  if (peer.interceptors() == nullptr) return peer.OpenStream(handler, subroute, initial, options);
+  // The interceptors see one peer, so with them the stream stays there.
+  if (peer.interceptors() == nullptr)
+    return peer.OpenStream(handler, subroute, initial, options, {}, group);
   const std::shared_ptr<const Caller> remote = peer.Remote();
   InterceptedCall call(*remote, RouteOf(CallRoute::Kind::kStream, handler, path), options.meta());
   const absl::StatusOr<OutcomeReport> report = peer.interceptors()->Run(call);

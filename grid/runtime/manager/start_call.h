@@ -16,8 +16,8 @@ namespace grid::internal {
 
 // `subroute` is the id of `path` for this handler, or null.
 absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const SubrouteId* subroute,
-                                    std::string_view path, BytesView initial,
-                                    StreamOptions options);
+                                    std::string_view path, BytesView initial, StreamOptions options,
+                                    const PeerList& group = {});
 
 // A completion that first passes the outcome to `observer`.
 ReplyHandler Observed(ReplyHandler completion, InterceptedCall::Observer observer);

@@ -54,7 +54,7 @@ struct WaitingCall {
   bool pauses = false;  // for its next attempt: the deadline is no error, but ready(null)
   bool ends_with_dial = false;
   bool awaits_first_dial = false;  // and fails with it
-  bool demands = false;            // it is a call of the program
+  bool demands = false;            // it is a call of the program, or waits for a successor
   TimePoint since = {};
   TimePoint until = {};  // set by WaitingCalls::Add
 };
