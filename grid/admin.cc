@@ -91,7 +91,10 @@ Response PageOf(const Asked& asked) {
     if (asked.request.post == route.post) return route.serve(asked);
     return AtOnce({.status = 405, .body = route.post ? "only POST\n" : "only GET and HEAD\n"});
   }
-  return AtOnce({.status = 404, .body = absl::StrCat("no such page; there are", known, "\n")});
+  return AtOnce({.status = 404,
+                 .body = absl::StrCat("no such page on this admin port; calls and gridctl go to "
+                                      "the port of --local. The pages are",
+                                      known, "\n")});
 }
 
 // | path | answer |

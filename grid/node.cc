@@ -24,6 +24,7 @@
 #include "grid/loop/io_strand.h"
 #include "grid/node/call_trace.h"
 #include "grid/node/cluster_discovery.h"
+#include "grid/node/compared_settings.h"
 #include "grid/node/connection_service.h"
 #include "grid/node/directory_choice.h"
 #include "grid/node/held_names.h"
@@ -170,7 +171,10 @@ struct Node::Inside : internal::NodeAdditions {
   // The error of `operation` on a node without a running directory.
   absl::Status NoPartsError(const char* operation) const {
     if (process.Inherited()) return InheritedError();
-    std::string why = started ? "NodeOptions::directory is none" : "it was called before Start";
+    std::string why = started
+                          ? "NodeOptions::directory is none"
+                          : "it was called before Start; call Start before Serve, or in a plugin "
+                            "use an actor's ActorContext::Subscribe and ActorContext::system";
     if (failed) why = absl::StrCat("the start has failed: ", failure.message());
     return absl::FailedPreconditionError(
         absl::StrCat(operation, " needs a node that runs, with a directory, but ", why));
@@ -371,7 +375,9 @@ absl::Status Node::Prepare() {
     }));
     served.Update(internal::ServeConnections(*manager_));
     if (inside_->parts == nullptr) {
-      served.Update(internal::ServeMemberReports(*manager_, {}, nullptr, inside_->program));
+      const auto settings = std::make_shared<internal::DirectoryReporter>(
+          [this] { return internal::DirectoryReportOf(*this); });
+      served.Update(internal::ServeMemberReports(*manager_, {}, settings, inside_->program));
     }
     if (!served.ok()) return served;
   }
@@ -550,7 +556,8 @@ const KindTable* internal::HostedKindsOf(const Node& node) {
 }
 
 internal::DirectoryReport internal::DirectoryReportOf(const Node& node) {
-  return node.HasDirectory() ? node.inside_->parts->ReportDirectory() : DirectoryReport();
+  if (node.HasDirectory()) return node.inside_->parts->ReportDirectory();
+  return {.settings = ComparedSettingsOf(node.inside_->options, *node.manager_)};
 }
 
 std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Node& node) {
@@ -594,7 +601,8 @@ NodeStats Node::Stats() const {
 absl::Status Serve(Node& node) {
   const auto core = internal::CoreAccess::Of(node.manager());
   const auto start = [&] {
-    const absl::Status status = core->IsRunning() && node.inside_->started ? absl::OkStatus() : node.Open();
+    const absl::Status status =
+        core->IsRunning() && node.inside_->started ? absl::OkStatus() : node.Open();
     return status.ok() ? node.KeepRunning() : status;
   };
   return core->ServeUntilSignal({.start = start, .stop = [&] { return node.Stop(); }});

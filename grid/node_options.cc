@@ -82,6 +82,9 @@ constexpr NodeOption kTable[] = {
      "this node; default: none"},
     {kMember, "--register", "names", &NodeOptions::names,
      "[shared:]NAME[=KEY:VALUE,...] to hold while the node runs; repeatable"},
+    {kMember, "--may-differ", "may_differ", &NodeOptions::may_differ,
+     "setting that deliberately differs from other members': directory, token, certificate, or the "
+     "absolute path of a state folder; repeatable"},
     {kMember, "--zone", "zone", &NodeOptions::zone,
      "this member's zone; members of one zone count as near each other"},
 

@@ -29,12 +29,28 @@ class UnfilteredLog final : public LogSink {
   const std::shared_ptr<LeveledLog> log_;
 };
 
+// Replaces the names of options by those of their flags.
+class FlagNamingLog final : public LogSink {
+ public:
+  explicit FlagNamingLog(std::shared_ptr<LogSink> log) : log_(std::move(log)) {}
+  void Log(LogLevel level, std::string_view message) override {
+    if (level < LogLevel::kWarning) return log_->Log(level, message);
+    log_->Log(level,
+              std::string(admin::NameFlags(absl::UnknownError(std::string(message))).message()));
+  }
+
+ private:
+  const std::shared_ptr<LogSink> log_;
+};
+
 int RunCheck(const std::shared_ptr<const admin::SettingsSource>& source) {
   std::fputs(admin::EffectiveSettingsText(source->first).c_str(), stdout);
   const admin::CheckResult result = admin::CheckSettings(*source);
   for (const std::string& warning : result.warnings) {
     admin::PrintError(source->program.name, "warning: " + warning);
   }
+  for (const std::string& slip : source->first.likely_slips)
+    admin::PrintError(source->program.name, "warning: " + slip);
   if (!result.error.ok()) {
     return Settings{.source = source}.Finish(absl::InvalidArgumentError(result.error.message()));
   }
@@ -59,12 +75,14 @@ Settings ReadSettings(int argc, char** argv, ProgramOptions program) {
   Settings settings{.node = source->first.node, .admin = source->first.admin, .source = source};
   ManagerOptions& manager = settings.node.manager;
   const auto log = std::make_shared<LeveledLog>(
-      manager.log != nullptr ? internal::GuardedLog(manager.log)
-                             : SpdlogLog(source->program.name, LogLevel::kDebug),
+      std::make_shared<FlagNamingLog>(manager.log != nullptr
+                                          ? internal::GuardedLog(manager.log)
+                                          : SpdlogLog(source->program.name, LogLevel::kDebug)),
       source->first.log_level);
   manager.log = settings.admin.log = log;
   if (manager.audit_log == nullptr) manager.audit_log = std::make_shared<UnfilteredLog>(log);
   for (const std::string& warning : source->first.warnings) log->Log(LogLevel::kWarning, warning);
+  for (const std::string& slip : source->first.likely_slips) log->Log(LogLevel::kWarning, slip);
   return settings;
 }
 
@@ -114,9 +132,9 @@ absl::Status Serve(Node& node, const Settings& settings) {
         " stop hooks failed or were skipped, so actors may have lost their state: see the log"));
   };
   return core->ServeUntilSignal({.start = start,
-                                   .stop = stop,
-                                   .reload = [&] { reloader.Reload("SIGHUP").IgnoreError(); },
-                                   .interrupted_status = admin::kExitFailure});
+                                 .stop = stop,
+                                 .reload = [&] { reloader.Reload("SIGHUP").IgnoreError(); },
+                                 .interrupted_status = admin::kExitFailure});
 }
 
 }  // namespace grid

@@ -36,6 +36,9 @@ absl::Status ActorOptions::Check() const {
   if (idle < std::chrono::milliseconds(0) || idle > std::chrono::milliseconds(UINT32_MAX)) {
     return OutOfRange("ActorOptions::idle", "0 to 49 days");
   }
+  if (warn_after.count() < 0 || warn_after > std::chrono::milliseconds(UINT32_MAX)) {
+    return OutOfRange("ActorOptions::warn_after", "0 to 49 days");
+  }
   if (stop_timeout.count() < 1 || stop_timeout > std::chrono::milliseconds(UINT32_MAX)) {
     return OutOfRange("ActorOptions::stop_timeout", "1 ms to 49 days");
   }

@@ -81,6 +81,9 @@ struct ActorOptions {
   // was interrupted, and this member starts the name again only afterwards. Any other hook could
   // overwrite the data of the name's next holder.
   bool fenced_stop_hook = false;
+  // A warning names the actor if a coroutine handler or timer has awaited this long while messages
+  // queue behind it, as when actors wait for each other. Up to 49 days; 0: never.
+  std::chrono::milliseconds warn_after{10'000};
 
   absl::Status Check() const;
 };

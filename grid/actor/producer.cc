@@ -81,7 +81,12 @@ void StartStop(const std::shared_ptr<ProducerCore>& core, Completion<ProducerRes
 
 ProducerStats StatsOf(const ProducerCore& core) { return core.Stats(); }
 absl::Status StatusOf(const ProducerCore& core) { return core.status(); }
-void Close(std::shared_ptr<ProducerCore> core) {
+void Close(std::shared_ptr<ProducerCore> core, const FailureLogger& logger) {
+  if (const uint64_t left = core->Stats().waiting; left > 0) {
+    logger.Log("a producer",
+               absl::CancelledError(absl::StrCat("it was destroyed with ", left,
+                                                 " unfinished items; await Stop first")));
+  }
   IoStrand::Of(core->io()).RunNow([&core] {
     core->Close();
     core.reset();  // its timers belong there

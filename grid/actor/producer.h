@@ -22,7 +22,7 @@
 // number. If no subscriber was contacted before, the batch gets a new number.
 //
 // Any thread, but the destructor must run on a thread that runs `io`, or while none does. The
-// destructor abandons the remaining items. Completions run on their associated executor, otherwise
+// destructor abandons the remaining items, and logs that. Completions run on their associated executor, otherwise
 // on the thread of `io`, never inside the call that starts them. A Producer may outlive the
 // ActorSystem: batches then fail.
 #ifndef GRID_GRID_ACTOR_PRODUCER_H_
@@ -159,7 +159,7 @@ void StartProduce(const std::shared_ptr<ProducerCore>& core, Buffer item, absl::
 void StartStop(const std::shared_ptr<ProducerCore>& core, Completion<ProducerRest> completion);
 ProducerStats StatsOf(const ProducerCore& core);
 absl::Status StatusOf(const ProducerCore& core);
-void Close(std::shared_ptr<ProducerCore> core);
+void Close(std::shared_ptr<ProducerCore> core, const FailureLogger& logger);
 
 }  // namespace internal
 
@@ -179,7 +179,7 @@ class Producer {
   static absl::StatusOr<std::unique_ptr<Producer>> Make(
       const Recipients& to, const MessageType<std::vector<Item>, Resp>& type,
       ProducerOptions options) {
-    return Made(internal::SinkTo(to.core_), type, std::move(options));
+    return Made(internal::SinkTo(to.core_), to.core_, type, std::move(options));
   }
   // Each batch is one publication. It counts as sent once every subscriber was reached, also if
   // there is none.
@@ -187,9 +187,9 @@ class Producer {
   static absl::StatusOr<std::unique_ptr<Producer>> Make(
       const Publisher& to, const MessageType<std::vector<Item>, Resp>& type,
       ProducerOptions options) {
-    return Made(internal::SinkTo(to.core_), type, std::move(options));
+    return Made(internal::SinkTo(to.core_), to.to(), type, std::move(options));
   }
-  ~Producer() { internal::Close(std::move(core_)); }
+  ~Producer() { internal::Close(std::move(core_), logger_); }
   Producer(const Producer&) = delete;
   Producer& operator=(const Producer&) = delete;
 
@@ -200,14 +200,19 @@ class Producer {
   //   kFailedPrecondition, not sent: the producer has stopped.
   //   kCancelled, not sent: its cancellation slot was signalled before the item became part of a
   //     batch. A later cancellation has no effect.
+  // With asio::detached, an error is logged at a limited rate. An empty callback ignores it.
   template <internal::GivenAs<Item> Given = internal::InBraces<Item>,
             typename Token = asio::use_awaitable_t<>>
   auto Produce(Given&& item, Token&& token = Token()) {
-    const internal::GivenValue<Item, Given, Token> given(item);
-    Buffer bytes;
-    absl::Status encoded = MessagePackCodec<Item>::Encode(*given, bytes);
-    return internal::Initiate<Token, absl::Status>(token, &internal::StartProduce, core_,
-                                                   std::move(bytes), std::move(encoded));
+    if constexpr (internal::kIsDetached<Token>) {
+      Produce(std::forward<Given>(item), logger_);
+    } else {
+      const internal::GivenValue<Item, Given, Token> given(item);
+      Buffer bytes;
+      absl::Status encoded = MessagePackCodec<Item>::Encode(*given, bytes);
+      return internal::Initiate<Token, absl::Status>(token, &internal::StartProduce, core_,
+                                                     std::move(bytes), std::move(encoded));
+    }
   }
 
   // Takes no more items, and sends those that are left, without lingering. `on_failure` still
@@ -223,19 +228,22 @@ class Producer {
   ProducerStats Stats() const { return internal::StatsOf(*core_); }
 
  private:
-  explicit Producer(std::shared_ptr<internal::ProducerCore> core) : core_(std::move(core)) {}
+  Producer(std::shared_ptr<internal::ProducerCore> core, internal::FailureLogger logger)
+      : core_(std::move(core)), logger_(std::move(logger)) {}
 
   template <typename Resp>
   static absl::StatusOr<std::unique_ptr<Producer>> Made(
-      internal::BatchSink sink, const MessageType<std::vector<Item>, Resp>& type,
-      ProducerOptions options) {
+      internal::BatchSink sink, std::shared_ptr<internal::RecipientsCore> to,
+      const MessageType<std::vector<Item>, Resp>& type, ProducerOptions options) {
+    internal::FailureLogger logger{std::move(to), type.name(), options.log};
     auto core =
         internal::MakeProducer(std::move(sink), type.name(), type.limits(), std::move(options));
     if (!core.ok()) return core.status();
-    return std::unique_ptr<Producer>(new Producer(*std::move(core)));
+    return std::unique_ptr<Producer>(new Producer(*std::move(core), std::move(logger)));
   }
 
   std::shared_ptr<internal::ProducerCore> core_;  // until the end
+  const internal::FailureLogger logger_;
 };
 
 }  // namespace grid

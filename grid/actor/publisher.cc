@@ -37,6 +37,8 @@ Publisher::Publisher(const Recipients& to, const PublisherOptions& options)
 
 absl::Status Publisher::CheckMayBlock() const { return Recipients(core_->to()).CheckMayBlock(); }
 
+const std::shared_ptr<internal::RecipientsCore>& Publisher::to() const { return core_->to(); }
+
 PublisherStats Publisher::Stats() const { return core_->Stats(); }
 
 void internal::StartPublish(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,

@@ -186,14 +186,19 @@ class Publisher {
   }
 
   // Publishes like Publish, but without a report, whose cost grows with the number of subscribers.
-  // Completes with the error of Publish, or with what PublishReport::status would say.
+  // Completes with the error of Publish, or with what PublishReport::status would say. With
+  // asio::detached, both log a failure at a limited rate. An empty callback ignores it.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Send(const MessageType<Req, Resp>& type, Given&& message, Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given, Token> given(message);
-    return internal::Initiate<Token, absl::Status>(token, &internal::StartPublishWithoutReport,
-                                                   core_,
-                                                   Recipients::Encoded<NoPayload>(type, *given));
+    if constexpr (internal::kIsDetached<Token>) {
+      Send(type, std::forward<Given>(message), internal::FailureLogger{to(), type.name()});
+    } else {
+      const internal::GivenValue<Req, Given, Token> given(message);
+      return internal::Initiate<Token, absl::Status>(token, &internal::StartPublishWithoutReport,
+                                                     core_,
+                                                     Recipients::Encoded<NoPayload>(type, *given));
+    }
   }
 
   // Send for threads that may block. It fails where Recipients::SendBlocking does.
@@ -229,13 +234,18 @@ class Publisher {
   friend class internal::TopicTable;
 
   absl::Status CheckMayBlock() const;
+  const std::shared_ptr<internal::RecipientsCore>& to() const;
 
   template <typename Req, typename Resp, typename Token>
   auto Start(const MessageType<Req, Resp>& type, const Req& message,
              std::optional<PublishReport> again, Token&& token) const {
-    return internal::Initiate<Token, absl::StatusOr<PublishReport>>(
-        token, &internal::StartPublish, core_, Recipients::Encoded<NoPayload>(type, message),
-        std::move(again));
+    if constexpr (internal::kIsDetached<Token>) {
+      Start(type, message, std::move(again), internal::FailureLogger{to(), type.name()});
+    } else {
+      return internal::Initiate<Token, absl::StatusOr<PublishReport>>(
+          token, &internal::StartPublish, core_, Recipients::Encoded<NoPayload>(type, message),
+          std::move(again));
+    }
   }
 
   std::shared_ptr<internal::PublisherCore> core_;

@@ -65,6 +65,18 @@ absl::Status UndecodableError(const absl::Status& decoded, const Target& from) {
                       Delivery::kExecuted);
 }
 
+void FailureLogger::Log(const char* subject, const absl::Status& why) const {
+  static auto* const without_system = new FailureLogLimit();
+  FailureLogLimit& limit = to != nullptr ? to->env().log_limit() : *without_system;
+  if (!limit.Due(type, subject, to != nullptr ? to->env().clock().Now() : RealClock()->Now()))
+    return;
+  const std::string line = absl::StrCat(subject, " of type \"", std::string(type), "\"",
+                                        to != nullptr ? " to " + to->selector().ToString() : "",
+                                        " has failed: ", why.message());
+  (log != nullptr || to == nullptr ? *GuardedLog(log) : to->env().log())
+      .Log(LogLevel::kWarning, line);
+}
+
 void StartCall(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&& message,
                CallCompletion completion) {
   if (core == nullptr) return completion({.answer = NoSystemError(message.encoded)});

@@ -132,12 +132,18 @@ class Recipients {
   // is OK if each has reached that level (with Routing::First(k), if k have), and otherwise the
   // first error with the number of failures. If there is no target, the result is kNotFound, not
   // sent, for a Routing that chooses one target, and OK for any other.
+  //
+  // With asio::detached, a failure is logged at a limited rate. An empty callback ignores it.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>
   auto Send(const MessageType<Req, Resp>& type, Given&& request, Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given, Token> given(request);
-    return internal::Initiate<Token, absl::Status>(token, &internal::StartSend, core_,
-                                                   Message<NoPayload>(type, *given));
+    if constexpr (internal::kIsDetached<Token>) {
+      Send(type, std::forward<Given>(request), internal::FailureLogger{core_, type.name()});
+    } else {
+      const internal::GivenValue<Req, Given, Token> given(request);
+      return internal::Initiate<Token, absl::Status>(token, &internal::StartSend, core_,
+                                                     Message<NoPayload>(type, *given));
+    }
   }
 
   // Call and Send for threads that may block. On an I/O thread or an actor's thread they fail with

@@ -136,7 +136,8 @@ internal::MemberReports Console::OwnReport() const {
   own.members.push_back(
       internal::ReportOf(subject_.manager(), node != nullptr ? &node->actors() : nullptr));
   own.members.back().program = ReportProgram();
-  if (node != nullptr) own.members.back().directory = internal::DirectoryReportOf(*node);
+  if (subject_.node() != nullptr)
+    own.members.back().directory = internal::DirectoryReportOf(*subject_.node());
   return own;
 }
 
@@ -191,13 +192,13 @@ asio::awaitable<Page> Console::Cluster() {
   const internal::ClusterReport members = node != nullptr
                                               ? internal::ReportOf(node->members(), node->state())
                                               : MembersThatReport(totals_);
-  json::object cluster = ClusterStatusJson(members, clock->WallNow(), totals_);
+  json::object cluster = ClusterStatusJson(members, clock->WallNow(), ForPublicPage(totals_));
   AddClients(subject_.manager(), &cluster);
   cluster["local"] = subject_.name();
   cluster["directory"] = node != nullptr;
   cluster["operable"] = operations_.has_token();
   cluster["seconds"] = seconds_;
-  cluster["reports"] = CallsJson(done_).at("members");
+  cluster["reports"] = CallsJson(ForPublicPage(done_)).at("members");
   cluster["history"] = history_.Json();
   co_return Json(cluster);
 }

@@ -59,7 +59,8 @@ internal::ProgramReport Subject::ReportProgram() const {
 
 absl::Status Subject::ManagerReady() const {
   const ManagerStats stats = manager_.Stats();
-  if (stats.draining > 0 || internal::CoreAccess::Of(manager_)->leaving()) return absl::UnavailableError("leaving");
+  if (stats.draining > 0 || internal::CoreAccess::Of(manager_)->leaving())
+    return absl::UnavailableError("leaving");
   if (!IsRunning()) return absl::UnavailableError("not running");
   return internal::ReadinessOf(stats);
 }

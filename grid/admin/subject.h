@@ -29,6 +29,7 @@ class Subject {
 
   Manager& manager() const { return manager_; }
   const std::string& name() const { return manager_.local(); }
+  const Node* node() const { return node_; }  // null for a Manager alone
   // The node, if it has started with a directory and so has members and actors. Otherwise null.
   const Node* member() const;
 

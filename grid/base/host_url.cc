@@ -88,6 +88,12 @@ std::optional<std::string_view> UnixPathOf(std::string_view text) {
 
 absl::StatusOr<HostUrl> ParseHostUrl(std::string_view text) {
   if (const auto path = UnixPathOf(text)) return UnixUrl(text, *path);
+  if (text.find("${") != std::string_view::npos)
+    return Bad(text, "variables are not expanded here");
+  if (text.find(',') != std::string_view::npos)
+    return Bad(text,
+               "expected one host without a comma; where several are allowed, repeat the flag or "
+               "use a list");
   if (text.starts_with("unix://")) return Bad(text, "the path of a Unix socket must be absolute");
   const size_t slashes = text.find("://");
   if (slashes == std::string_view::npos) {

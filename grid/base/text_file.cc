@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <filesystem>
 #include <string_view>
 #include <system_error>
 
@@ -20,8 +21,11 @@ constexpr std::string_view kUtf8Mark = "\xEF\xBB\xBF";
 constexpr std::string_view kUtf16Marks[] = {"\xFF\xFE", "\xFE\xFF"};
 
 absl::Status ReadError(const std::string& path, int error) {
-  const std::string text =
+  std::string text =
       absl::StrCat("can't read ", path, ": ", std::generic_category().message(error));
+  if (std::error_code ignored; error == ENOENT && !path.starts_with('/'))
+    absl::StrAppend(&text, " in the working directory ",
+                    std::filesystem::current_path(ignored).string());
   return error == ENOENT ? absl::NotFoundError(text) : absl::UnavailableError(text);
 }
 

@@ -284,6 +284,10 @@ class Directory {
   virtual std::optional<size_t> WatchesBeforeFeeds() const { return std::nullopt; }
   // The DirectoryLimits that refuse operations at the moment, as in "max_watches (1000)".
   virtual std::vector<std::string> LimitsReached() const { return {}; }
+  // Why the renewals of the lease fail; OK once one has succeeded.
+  virtual absl::Status RenewalError() const { return absl::OkStatus(); }
+  // The id of etcd's cluster. Empty before its first response, and for other directories.
+  virtual std::string BackendId() const { return {}; }
 };
 
 }  // namespace grid

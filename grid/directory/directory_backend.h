@@ -180,6 +180,8 @@ class DirectoryBackend {
   // Sets a function that the backend may call when it has found the table after a failure. The
   // Directory then retries at once.
   virtual void OnFound(absl::AnyInvocable<void()> found) { (void)found; }
+  // As Directory::BackendId. Any thread.
+  virtual std::string id() const { return {}; }
   // Adds what the backend itself counts. Any thread.
   virtual void AddStats(DirectoryStats& stats) const { (void)stats; }
   // Called when the Directory is destroyed, on any thread. Once Close has returned, no other thread

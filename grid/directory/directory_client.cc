@@ -38,6 +38,8 @@ class DirectoryClient final : public Directory {
         [core = core_, incarnation, why = std::move(why)] { core->Renounce(incarnation, why); });
   }
   std::vector<std::string> LimitsReached() const override { return core_->LimitsReached(); }
+  absl::Status RenewalError() const override { return core_->RenewalError(); }
+  std::string BackendId() const override { return core_->BackendId(); }
   DirectoryStats Stats() const override { return core_->Stats(); }
 
   void StartRegister(Name name, Holding holding, Attributes attributes,

@@ -88,6 +88,9 @@ std::shared_ptr<StateStore> MakeMemoryStateStore();
 // held, so a process that hangs blocks no other. Each Save waits for the disk. An error names the file.
 // States wait for as long as the disk takes, up to the size of the machine's memory or 4 GiB, whichever
 // is more. Further ones give kResourceExhausted.
+//
+// The stores of one folder share four threads. The members of a cluster warn if one path leads to different
+// folders; NodeOptions::may_differ turns that off.
 absl::StatusOr<std::shared_ptr<StateStore>> MakeFolderStateStore(const std::string& folder);
 
 }  // namespace grid

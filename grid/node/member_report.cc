@@ -15,7 +15,6 @@
 
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/runtime/link/handler_calls.h"
-#include "grid/runtime/manager/dialer.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
 #include "grid/version.h"

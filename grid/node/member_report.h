@@ -53,7 +53,7 @@ struct ReportedLink {
   std::string state = {};  // by ConnectionStateName
   uint64_t round_trip_us = 0, bytes_in = 0, bytes_out = 0;
   std::string error = {};            // ConnectionStats::error
-  std::optional<bool> refused = {};  // whether `error` is the peer's refusal of a dial
+  std::optional<bool> refused = {};  // whether a dial has reached the peer, and failed there
   MSGPACK_DEFINE_MAP(peer, state, round_trip_us, bytes_in, bytes_out, error, refused);
 };
 struct ReportedKind {
@@ -75,8 +75,11 @@ struct DirectoryReport {
   std::vector<std::string> successors = {};
   // Configured members that are not in its view. Missing in release 0.5 and earlier.
   std::vector<std::string> absent = {};
+  // The following are missing in release 0.8 and earlier.
+  std::string etcd_problem = {};                     // the kind of cause, then ": " and the details
+  std::map<std::string, std::string> settings = {};  // ComparedSettings
   MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers,
-                     discovery, limits, wait_seconds, successors, absent);
+                     discovery, limits, wait_seconds, successors, absent, etcd_problem, settings);
 };
 // From the AdminOptions of the member's program.
 struct ProgramReport {
@@ -152,6 +155,7 @@ struct ReportsQuestion {
 inline constexpr uint64_t kDefaultListedCalls = 20, kMaxListedCalls = 1'000;
 struct MemberReports {
   std::vector<MemberReport> members = {};  // first who was asked
+  bool is_public = false;                  // they are for a page that needs no token; not sent
   MSGPACK_DEFINE_MAP(members);
 };
 

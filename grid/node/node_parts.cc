@@ -11,12 +11,19 @@
 #include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/actor/internal/supervise/reviver.h"
 #include "grid/actor/internal/system/system_core.h"
+#include "grid/base/text.h"
+#include "grid/base/text_cursor.h"
+#include "grid/directory/internal/client/retry_loop.h"
 #include "grid/directory/internal/election/election_rounds.h"
+#include "grid/directory/internal/incarnation.h"
 #include "grid/directory/internal/server/registry_host.h"
 #include "grid/loop/io_gate.h"
 #include "grid/loop/io_strand.h"
 #include "grid/node/cluster_discovery.h"
 #include "grid/node/cluster_service.h"
+#include "grid/node/compared_settings.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
 
 namespace grid::internal {
 namespace {
@@ -95,6 +102,7 @@ NodeParts::~NodeParts() {
   rebalancer_.reset();
   starter_.reset();
   drain_.reset();
+  comparison_.reset();
   load_.reset();
   kinds_.reset();
   actors_.reset();
@@ -181,6 +189,8 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
   const ManagerOptions& common = options_.manager;
   Attributes attributes = kinds_->kinds().MemberAttributes();
   if (!options_.zone.empty()) attributes[Member::kZone] = options_.zone;
+  if (!options_.client)
+    attributes[kSettingsAttribute] = AttributesText(ComparedSettingsOf(options_, manager));
   auto members = ClusterMembership::Make(manager, *names_.directory,
                                          {.io = &io_,
                                           .seeds = discovery_->lists().seeds,
@@ -198,6 +208,10 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
   }
   if (!options_.client) {
     load_ = std::make_unique<LoadReport>(io_, manager, *actors_, members_->gossip(), clock_);
+    comparison_ = std::make_unique<SettingsComparison>(
+        io_, manager, *members_,
+        [this] { return ComparedSettingsOf(options_, manager_, directory().BackendId()); },
+        [this] { return SharedPrefixProblem(); });
   }
   drain_ = std::make_unique<MemberDrain>(*kinds_, *actors_, *members_);
   starter_ =
@@ -381,15 +395,53 @@ std::string NodeParts::MissingSeeds() const {
   return absl::StrJoin(missing, " and ");
 }
 
-absl::Status NodeParts::Ready() const {
+std::string NodeParts::EtcdProblem() const {
+  if (!IsEtcd(options_)) return "";
+  const absl::Status error = directory().RenewalError();
+  // These are about another process or an ended lease, while etcd itself works.
+  if (error.ok() || absl::IsAborted(error) || absl::IsFailedPrecondition(error) ||
+      error == AwaitsPredecessorError(manager_.local()))
+    return SharedPrefixProblem();
+  const char* const kind = MayPass(error)                     ? "etcd is unreachable"
+                           : absl::IsResourceExhausted(error) ? "etcd has reached a limit"
+                                                              : "etcd refuses the login";
+  return absl::StrCat(kind, ": ", error.message());
+}
+
+std::string NodeParts::SharedPrefixProblem() const {
+  if (!IsEtcd(options_)) return "";
   const std::shared_ptr<const MembershipView> registered = members_->registered().View();
-  const DirectoryStats stats = directory().Stats();
+  for (const Member& member : registered->members) {
+    const std::shared_ptr<Peer> peer = CoreAccess::Of(manager_)->FindCaller(member.name);
+    if (peer == nullptr ||
+        peer->dial_error().GetPayload(kRefusedDialPayload) != Piece(kWrongCluster))
+      continue;
+    return absl::StrCat(
+        "two clusters share a prefix in etcd: ", Quoted(member.name),
+        " is registered there, but has another --cluster; give each its own --etcd-prefix");
+  }
+  return "";
+}
+
+absl::Status NodeParts::Ready() const {
   if (options_.client) {
     // A client has no session, but always watches the list of members.
-    if (registered->number != 0 && stats.watches > stats.watches_interrupted)
+    const DirectoryStats stats = directory().Stats();
+    if (members_->registered().View()->number != 0 && stats.watches > stats.watches_interrupted)
       return absl::OkStatus();
     return absl::UnavailableError("it can't reach the directory");
   }
+  absl::Status ready = ReadyAsMember();
+  const std::string etcd = ready.ok() ? "" : EtcdProblem();
+  if (etcd.empty()) return ready;
+  // Leave the details out, because /readyz needs no token.
+  return absl::UnavailableError(
+      absl::StrCat(ready.message(), "; ", etcd.substr(0, etcd.find(": "))));
+}
+
+absl::Status NodeParts::ReadyAsMember() const {
+  const std::shared_ptr<const MembershipView> registered = members_->registered().View();
+  const DirectoryStats stats = directory().Stats();
   if (const absl::Status blocked = Blocked(); !blocked.ok()) {
     return absl::UnavailableError(blocked.message());
   }
@@ -449,7 +501,9 @@ DirectoryReport NodeParts::ReportDirectory() const {
           .limits = {limits.begin(), limits.end()},
           .wait_seconds = std::chrono::ceil<std::chrono::seconds>(obstacles.wait).count(),
           .successors = std::move(obstacles.successors),
-          .absent = std::move(absent)};
+          .absent = std::move(absent),
+          .etcd_problem = EtcdProblem(),
+          .settings = ComparedSettingsOf(options_, manager_, directory().BackendId())};
 }
 
 absl::Status NodeParts::KeepRunning() {

@@ -40,6 +40,7 @@ class ClusterDiscovery;
 class Rebalancer;
 class IoGate;
 class Reviver;
+class SettingsComparison;
 
 // The options of a client with the name `local` that connects to the member with these
 // IsolatedProcessesOptions::node_settings, and has its credentials.
@@ -99,6 +100,11 @@ class NodeParts {
   absl::Status MakeNames(Manager& manager, DirectoryChoice choice,
                          std::shared_ptr<const ProcessId> process);
   bool VoteCounts() const;
+  absl::Status ReadyAsMember() const;
+  // As DirectoryReport::etcd_problem: a failing lease, or else SharedPrefixProblem.
+  std::string EtcdProblem() const;
+  // Names a member that etcd lists, but that refuses us as one of another cluster.
+  std::string SharedPrefixProblem() const;
   void StartRebalancer();
   // Keeps one Reviver for each present kind with Kind::revive.
   void UpdateRevivers();
@@ -130,7 +136,8 @@ class NodeParts {
   std::unique_ptr<IsolatedProcesses> processes_;  // null: none
   std::unique_ptr<KindHost> kinds_;
   std::shared_ptr<ClusterMembership> members_;
-  std::unique_ptr<LoadReport> load_;  // null: a client's
+  std::unique_ptr<LoadReport> load_;                // null: a client's
+  std::unique_ptr<SettingsComparison> comparison_;  // null: a client's
   std::unique_ptr<MemberDrain> drain_;
   std::unique_ptr<KindStarter> starter_;
   std::shared_ptr<Rebalancer> rebalancer_;                  // null: no kind asks for it

@@ -87,6 +87,11 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
     return acceptor_.local_endpoint(ignored).port();
   }
 
+  bool is_loopback() const {
+    error_code ignored;
+    return !file_.has_value() && acceptor_.local_endpoint(ignored).address().is_loopback();
+  }
+
   // One connection for each pass of the loop, in which all handshakes that have begun take their next step.
   void Accept() {
     asio::io_context& io = *request_->ios[0];
@@ -183,15 +188,20 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
 class BeastListener final : public Listener {
  public:
   explicit BeastListener(std::vector<std::shared_ptr<ListenerCore>> cores)
-      : cores_(std::move(cores)), port_(cores_[0]->port()) {}
+      : cores_(std::move(cores)),
+        port_(cores_[0]->port()),
+        only_loopback_(std::all_of(cores_.begin(), cores_.end(),
+                                   [](const auto& core) { return core->is_loopback(); })) {}
   ~BeastListener() override {
     for (const auto& core : cores_) core->Stop();
   }
   uint16_t port() const override { return port_; }
+  bool only_loopback() const override { return only_loopback_; }
 
  private:
   const std::vector<std::shared_ptr<ListenerCore>> cores_;
   const uint16_t port_;
+  const bool only_loopback_;
 };
 
 // The addresses that a name has.

@@ -105,7 +105,8 @@ std::optional<Refusal> CheckUpgrade(
                    may_be_a_call
                        ? "nothing here; calls over HTTP must be enabled (--http-calls), and have "
                          "the paths /call/HANDLER, /actor/NAME/MESSAGE and /openapi.json"
-                       : absl::StrCat("nothing here; the grid is at ", Piece(route))};
+                       : absl::StrCat("nothing here; the grid is at ", Piece(route),
+                                      "; /metrics and other pages are on the port of --admin")};
   }
   if (request.method() != http::verb::get) {
     return Refusal{HttpRefusal::kBadMethod, http::status::method_not_allowed,

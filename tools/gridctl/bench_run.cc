@@ -13,6 +13,7 @@
 
 #include "absl/strings/str_format.h"
 #include "grid/admin/report/text_table.h"
+#include "grid/admin/settings/command_line.h"
 #include "grid/base/host_url.h"
 #include "tools/common/process_cpu.h"
 
@@ -121,6 +122,9 @@ absl::StatusOr<BenchResult> MeasureLinks(
   BenchResult result{.counts = CountsOf(links),
                      .seconds = std::chrono::duration<double>(end - begin).count(),
                      .client_cpu_s = after.client - before.client};
+  if (result.counts.requests == 0 && result.counts.errors == 0)
+    admin::PrintError("gridctl",
+                      "warning: no request was measured; lower --rate, or raise --duration");
   if (before.servers && after.servers) result.server_cpu_s = *after.servers - *before.servers;
   return result;
 }

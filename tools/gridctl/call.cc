@@ -1,9 +1,13 @@
 // gridctl call: one request.
+#include <sys/ioctl.h>
+#include <unistd.h>
+
 #include <CLI/CLI.hpp>
 #include <boost/asio/use_future.hpp>
 #include <memory>
 #include <string>
 
+#include "grid/admin/settings/command_line.h"
 #include "grid/base/read_file.h"
 #include "handlers/requester.h"
 #include "handlers/single_handler.h"
@@ -68,6 +72,21 @@ int CallTyped(const Requester& to, const CallFlags& flags, const RequestOptions&
   return printed ? 0 : CantWrite();
 }
 
+// Only warns, because reading standard input would break a shell loop that reads its lines.
+void WarnOfIgnoredInput(const CallFlags& flags) {
+  int bytes = 0;
+  if (!flags.has_payload && !flags.schema.print && !Client::KeepsLast() &&
+      isatty(STDIN_FILENO) == 0 && ioctl(STDIN_FILENO, FIONREAD, &bytes) == 0 && bytes > 0) {
+    admin::PrintError(
+        "gridctl",
+        "warning: standard input is not sent; use --payload-file -, or </dev/null to ignore it");
+  }
+  if (flags.payload_file.empty() && flags.payload.starts_with('@') &&
+      access(flags.payload.c_str() + 1, F_OK) == 0)
+    admin::PrintError(
+        "gridctl", "warning: " + flags.payload + " is sent as text; --payload-file sends a file");
+}
+
 int RunCall(CallFlags flags) {
   const absl::StatusOr<HandlerMeta> meta = MakeHandlerMeta(flags.handler);
   if (!meta.ok()) return Fail(meta.status());
@@ -82,6 +101,7 @@ int RunCall(CallFlags flags) {
   if (!client.ok()) return Fail(client.status());
   if (absl::Status found = ResolveHandler(**client, flags.client, &flags.handler); !found.ok())
     return Fail(found);
+  WarnOfIgnoredInput(flags);
   Connection& peer = (*client)->peer();
   const Subroute subroute = peer.Subroute(flags.handler.subroute);
   const Requester& to =

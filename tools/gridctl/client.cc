@@ -7,14 +7,17 @@
 #include <atomic>
 #include <boost/asio/use_future.hpp>
 #include <string>
+#include <utility>
 #include <variant>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "grid/base/host_url.h"
 #include "grid/base/log.h"
 #include "grid/node/manager_options.h"
+#include "handlers/internal/status_text.h"
 #include "tools/common/compression_flag.h"
 
 namespace grid::tools {
@@ -128,6 +131,21 @@ bool SameNode(const ClientFlags& a, const ClientFlags& b) {
          std::all_of(NodeOptionTable().begin(), NodeOptionTable().end(), is_equal);
 }
 
+// Adds the flag that fixes the error of a dial.
+absl::Status WithRemedy(const absl::Status& error) {
+  static constexpr std::pair<const char*, const char*> kRemedies[] = {
+      {"wrong token", "; pass the nodes' auth token with --token-file"},
+      {"certificate required", "; pass a client certificate with --tls-cert and --tls-key"},
+      {"certificate is required", "; pass a client certificate with --tls-cert and --tls-key"},
+      {"self-signed certificate", "; pass the CA of the node's certificate with --tls-ca"},
+      {"unable to get local issuer", "; pass the CA of the node's certificate with --tls-ca"}};
+  for (const auto& [cause, remedy] : kRemedies) {
+    if (absl::StrContains(error.message(), cause))
+      return internal::WithText(error, absl::StrCat(error.message(), remedy));
+  }
+  return error;
+}
+
 struct KeptClient {
   bool enabled = false;
   ClientFlags flags;
@@ -142,6 +160,7 @@ KeptClient& Kept() {
 }  // namespace
 
 void Client::KeepLast() { Kept().enabled = true; }
+bool Client::KeepsLast() { return Kept().enabled; }
 void Client::EndKept() { Kept().client = nullptr; }
 
 absl::StatusOr<std::shared_ptr<Client>> Client::Make(
@@ -201,7 +220,7 @@ absl::Status Client::Start(milliseconds wait) {
     absl::Status connected = peer_->WaitConnected(limit, boost::asio::use_future).get();
     const bool refused = peer_->state() == ConnectionState::kConnectionError;
     if (connected.ok() || limit < kLook || (refused && !patient_ && waited >= kSoon)) {
-      return connected;
+      return connected.ok() ? connected : WithRemedy(connected);
     }
   }
 }

@@ -99,6 +99,7 @@ class Client {
   // flags. Otherwise Make ends it first, since the names may be equal. A node with `io_contexts` is
   // not kept, nor is a member of a mesh, whose handlers belong to one command.
   static void KeepLast();
+  static bool KeepsLast();
   static void EndKept();
 
   Manager& manager() { return *manager_; }

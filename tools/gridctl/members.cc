@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/admin/report/cluster_format.h"
+#include "grid/admin/settings/suggestion.h"
 #include "grid/base/text_cursor.h"
 #include "grid/membership/gossip_membership.h"
 #include "tools/gridctl/cluster_report.h"
@@ -147,7 +148,11 @@ void AddMember(CLI::App& app, Command* chosen) {
   AddClientFlags(*command, &flags->client);
   command->add_option("ACTION", flags->action, "add or remove")
       ->required()
-      ->check(CLI::IsMember({"add", "remove"}));
+      ->check([](const std::string& action) {
+        const bool known = action == "add" || action == "remove";
+        return known ? ""
+                     : action + " is neither add nor remove" + admin::HintFor(action, {"members"});
+      });
   command->add_option("URL", flags->name, "the node's --local")->required();
   AddJsonFlag(*command, &flags->json, "print a JSON object: member, outcome");
   command->callback([=] { *chosen = [flags] { return ChangeMembers(*flags); }; });

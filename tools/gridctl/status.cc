@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "grid/admin/report/cluster_status.h"
+#include "grid/admin/settings/command_line.h"
 #include "grid/base/clock.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
@@ -18,11 +19,15 @@ struct StatusFlags {
   ClientFlags client;
   std::chrono::milliseconds every{0};
   bool json = false;
+  bool check = false;
 };
 
 int RunStatus(Client& client, const StatusFlags& flags) {
+  bool fails_check = false;
   const auto print = [&](const internal::ClusterReport& report,
                          const internal::MemberReports& members) {
+    fails_check =
+        flags.check && (report.members.empty() || !admin::ProblemsOf(report, members).empty());
     const WallTime now = RealClock()->WallNow();
     if (flags.json) return PrintJson(admin::ClusterStatusJson(report, now, members));
     const std::string text = admin::ClusterStatusText(report, now, members);
@@ -30,6 +35,7 @@ int RunStatus(Client& client, const StatusFlags& flags) {
   };
   for (;; std::this_thread::sleep_for(flags.every)) {
     const int status = WithClusterStatus(client, flags.client, print);
+    if (status == 0 && fails_check) return admin::kExitFailure;
     if (status != 0 || flags.every.count() == 0) return status;
   }
 }
@@ -49,6 +55,8 @@ void AddStatus(CLI::App& app, Command* chosen) {
   AddClientFlags(*command, &flags->client);
   admin::AddDurationOption(*command, "--every", &flags->every,
                            "repeat at this interval, such as 2s, until interrupted");
+  command->add_flag("--check", flags->check,
+                    "exit with 1 if there is a problem; warnings don't count");
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: majority, members (as `gridctl members` has them, with "
               "up_seconds, version, round_trip_us, errors, program, program_version, ready, "

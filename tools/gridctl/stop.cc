@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/member_drain.h"
 #include "grid/admin/settings/command_line.h"
@@ -95,7 +96,9 @@ int StopAll(MeshClient& mesh, const std::vector<Entry>& entries, const StopFlags
 int StopSelected(MeshClient& mesh, Selector selector, const StopFlags& flags) {
   const absl::StatusOr<std::vector<Entry>> entries = mesh.Resolve(std::move(selector));
   if (!entries.ok()) return Fail(entries.status());
-  if (entries->empty()) return Fail(absl::NotFoundError("no actor at " + flags.path));
+  const char* const hint =
+      absl::StrContains(flags.path, "/") ? "" : "; a member is written HOST:PORT";
+  if (entries->empty()) return Fail(absl::NotFoundError("no actor at " + flags.path + hint));
   return StopAll(mesh, *entries, flags);
 }
 

@@ -6,6 +6,7 @@
 #include <cmath>
 #include <map>
 #include <optional>
+#include <set>
 #include <string_view>
 
 #include "absl/strings/ascii.h"
@@ -21,6 +22,7 @@
 #include "grid/base/escape.h"
 #include "grid/base/text_cursor.h"
 #include "grid/directory/internal/incarnation.h"
+#include "grid/node/compared_settings.h"
 #include "grid/node/load_report.h"
 #include "grid/runtime/access/certificate_expiry.h"
 
@@ -111,6 +113,38 @@ std::string QuotedList(const std::vector<std::string>& names) {
 // The fallback for released members, whose reports lack ReportedLink::refused.
 bool IsRefusalByText(const std::string& error) { return absl::StartsWith(error, "refused: "); }
 
+bool WasRefused(const internal::ReportedLink& link) {
+  return link.refused.value_or(IsRefusalByText(link.error));
+}
+
+// The advice for a member that is down or absent. `start`: "start" or "restart".
+std::string AdviceOnMissing(const MemberReports& told, const std::string& member,
+                            const char* start) {
+  for (const MemberReport& other : told.members) {
+    for (const internal::ReportedLink& link : other.links) {
+      if (link.peer == member && WasRefused(link))
+        return "its address responds, but the connection fails, as stated below";
+    }
+  }
+  return absl::StrCat(start, " it, or remove it from the member lists");
+}
+
+void AddDifferences(const ClusterReport& report, const MemberReports& told,
+                    std::vector<std::string>& problems) {
+  // Leave out the peers that the program has added, because they may belong to another cluster.
+  std::set<std::string> members;
+  for (const ReportedMember& member : report.members) members.insert(member.name);
+  for (const MemberReport& member : told.members)
+    members.insert(member.directory.absent.begin(), member.directory.absent.end());
+  std::map<std::string, internal::ComparedSettings> settings;
+  for (const MemberReport& member : told.members) {
+    if (members.contains(member.member) || &member == &told.members.front())
+      settings[member.member] = member.directory.settings;
+  }
+  for (const auto& [key, text] : internal::DescribeDifferences(settings, told.is_public))
+    problems.push_back(text);
+}
+
 void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& problems) {
   const internal::DirectoryReport queried = DirectoryOf(told);
   if (!queried.voters.empty() && queried.leader.empty()) {
@@ -122,6 +156,8 @@ void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& p
       problems.push_back(absl::StrCat(internal::Quoted(member.member), " ", what));
     };
     if (!directory.problem.empty()) add("is blocked: " + internal::Quoted(directory.problem));
+    if (!directory.etcd_problem.empty())
+      add("reports that " + internal::Escaped(directory.etcd_problem));
     for (const std::string& limit : directory.limits) {
       add("has reached the directory's limit " + internal::Escaped(limit) +
           "; raise it, or reduce the usage");
@@ -146,7 +182,7 @@ void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& p
     }
     for (const internal::ReportedLink& link : member.links) {
       // A member that is only down has its own line.
-      if (!link.refused.value_or(IsRefusalByText(link.error))) continue;
+      if (!WasRefused(link)) continue;
       add(absl::StrCat("can't connect to ", internal::Quoted(link.peer), ": ",
                        internal::Quoted(link.error)));
     }
@@ -167,8 +203,8 @@ void AddAbsentMembers(const ClusterReport& report, const MemberReports& told,
   for (const ReportedMember& member : report.members) listed_by.erase(member.name);
   for (const auto& [name, member] : listed_by) {
     problems.push_back(absl::StrCat(internal::Quoted(name), " is absent, although ",
-                                    internal::Quoted(member),
-                                    " lists it; start it, or remove it from the member lists"));
+                                    internal::Quoted(member), " lists it; ",
+                                    AdviceOnMissing(told, name, "start")));
   }
 }
 
@@ -366,8 +402,28 @@ ClusterReport MembersThatReport(const MemberReports& told) {
   return report;
 }
 
+MemberReports ForPublicPage(MemberReports told) {
+  const auto cut_details = [](std::string& error) { error = error.substr(0, error.find(": ")); };
+  for (MemberReport& member : told.members) {
+    cut_details(member.error);
+    cut_details(member.directory.etcd_problem);
+    for (std::string& error : member.directory.discovery) cut_details(error);
+    for (internal::ReportedLink& link : member.links) {
+      link.refused = WasRefused(link);
+      const auto has = [&](const char* word) { return absl::StrContains(link.error, word); };
+      link.error = has("token")                       ? "the auth token is refused"
+                   : has("TLS") || has("certificate") ? "TLS fails, or a certificate is refused"
+                                                      : "the connection is refused";
+      link.error += "; gridctl status has the details";
+    }
+  }
+  told.is_public = true;
+  return told;
+}
+
 std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberReports& told) {
   std::vector<std::string> problems;
+  AddDifferences(report, told, problems);  // first, because they cause many of the others
   if (!report.majority) {
     problems.emplace_back(
         "the queried node is in a minority, so it can't register names or start actors; check the "
@@ -385,7 +441,7 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
     }
     if (member.state == "suspect") add("does not respond; check its process and the network");
     if (member.state == "leaving") add("is draining");
-    if (member.state == "down") add("is down; restart it, or remove it from the member lists");
+    if (member.state == "down") add("is down; " + AdviceOnMissing(told, member.name, "restart"));
     if (member.state == "down" || member.state == "suspect") continue;
     const Reach reach = ReachOf(told, member.name);
     if (!reach.not_from.empty()) {

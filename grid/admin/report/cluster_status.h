@@ -23,6 +23,9 @@ internal::ClusterReport MembersThatReport(const internal::MemberReports& told);
 
 // `told` is what the members say themselves, as far as they were asked.
 
+// For a page that needs no token: replaces the errors of dials and of etcd by their kinds.
+internal::MemberReports ForPublicPage(internal::MemberReports told);
+
 // One sentence each; none: all is well.
 std::vector<std::string> ProblemsOf(const internal::ClusterReport& report,
                                     const internal::MemberReports& told = {});

@@ -1,6 +1,7 @@
 #include "grid/admin/settings/command_line.h"
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <cstdio>
 #include <map>
 #include <string>
@@ -23,28 +24,39 @@ const CLI::App& Chosen(const CLI::App& app) {
   return commands.empty() ? app : *commands.front();
 }
 
-// What the program does not know explains more than what is missing beside it: somebody has
-// mistyped that. Empty: it knows everything.
+// Names a flag that has taken the next flag as its value, as when a shell variable is unset. May be empty.
+std::string SwallowedFlag(const CLI::App& command) {
+  for (const CLI::Option* option : command.parse_order()) {
+    for (const std::string& value : option->results()) {
+      if (option->nonpositional() && value.starts_with("--") &&
+          command.get_option_no_throw(value) != nullptr)
+        return absl::StrCat(option->get_name(), " has taken the flag ", value,
+                            " as its value; its own value is missing");
+    }
+  }
+  return {};
+}
+
+// Explains the first unknown argument, which is the likely cause of any missing one. May be empty.
 std::string Unknown(const CLI::App& app) {
   const std::vector<std::string> unknown = app.remaining(true);
   if (unknown.empty()) return {};
   const CLI::App& chosen = Chosen(app);
-  const std::string typed = unknown.front().substr(0, unknown.front().find('='));
-  const bool is_flag = typed.starts_with('-');
+  const std::string& first = unknown.front();
+  const bool is_flag = first.starts_with('-');
+  const std::string typed = is_flag ? first.substr(0, first.find('=')) : first;
   std::vector<std::string> known;
-  if (is_flag) {
-    for (const CLI::Option* option : chosen.get_options()) {
-      for (const std::string& name : option->get_lnames()) known.push_back("--" + name);
-    }
-  } else {
-    for (const CLI::App* command : chosen.get_subcommands({})) known.push_back(command->get_name());
+  for (const CLI::App* command : chosen.get_subcommands({})) known.push_back(command->get_name());
+  const bool has_commands = !known.empty();
+  for (const CLI::Option* option : chosen.get_options()) {
+    for (const std::string& name : option->get_lnames()) known.push_back("--" + name);
   }
-  const std::string nearest = NearestTo(typed, known);
-  if (nearest == typed) return typed + " must come after the command";
-  if (known.empty() && (typed == "true" || typed == "false"))
+  if (std::count(known.begin(), known.end(), typed) > 0)
+    return typed + " must come after the command";
+  if (!has_commands && (typed == "true" || typed == "false"))
     return "unexpected " + typed + "; write --FLAG=" + typed;
-  const char* what = is_flag ? "unknown flag " : known.empty() ? "unexpected " : "unknown command ";
-  return what + typed + DidYouMean(nearest);
+  const char* what = is_flag ? "unknown flag " : has_commands ? "unknown command " : "unexpected ";
+  return what + typed + HintFor(typed, known);
 }
 
 // As text: a line that begins with a dot would be a request.
@@ -148,13 +160,16 @@ ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv) {
       app.exit(error);  // prints what was called for
       return ParseResult::Exit(0);
     }
-    std::string why = Unknown(app);
+    std::string why = SwallowedFlag(Chosen(app));
+    if (why.empty()) why = Unknown(app);
     if (why.empty()) {
       why = error.what();
       if (Chosen(app).get_require_subcommand_min() > 0) why += "; --help lists the commands";
     }
     return ParseResult::Refuse(app.get_name(), std::move(why));
   }
+  if (const std::string slip = SwallowedFlag(Chosen(app)); !slip.empty())
+    PrintError(app.get_name(), "warning: " + slip);
   return ParseResult::Go();
 }
 

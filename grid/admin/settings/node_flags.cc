@@ -53,7 +53,10 @@ void AddNodeFlags(CLI::App& app, NodeOption::Subject subject, NodeOptions* optio
 }
 
 absl::Status NameFlags(const absl::Status& status) {
-  std::vector<std::pair<std::string, std::string>> names;
+  std::vector<std::pair<std::string, std::string>> names = {
+      {"(AddPeer, members), or set client = true", "(--peer)"},
+      {"; SegmentOf encodes other text", ""},
+      {"ManagerOptions::local", "--local"}};
   for (const NodeOption& option : NodeOptionTable()) {
     names.emplace_back(absl::StrCat("NodeOptions::", option.name), option.flag);
   }

@@ -2,14 +2,18 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <cstdlib>
 #include <memory>
+#include <optional>
 #include <set>
 #include <type_traits>
 #include <utility>
 #include <variant>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "grid/admin/operation.h"
 #include "grid/admin/settings/limit_flags.h"
@@ -62,6 +66,21 @@ constexpr std::string_view kProtections[] = {"--token-file",
                                              "--operator-token-file",
                                              "--config"};
 
+void NoteLikelySlips(const std::string& flag, const std::optional<std::string>& value,
+                     ParsedFlags* flags) {
+  const std::string variable = "GRIDNODE_" + absl::AsciiStrToUpper(NormalKey(flag));
+  if (const std::string name = absl::StrReplaceAll(variable, {{"-", "_"}}); !value.has_value()) {
+    if (std::getenv(name.c_str()) != nullptr)
+      flags->likely_slips.push_back("the variable " + name + " is ignored; use " + flag);
+  } else if (absl::StrContains(*value, "${")) {
+    flags->likely_slips.push_back(flag + " contains \"${\", but variables are not expanded");
+  } else if (flag == "--directory" && value->empty()) {
+    flags->likely_slips.emplace_back(
+        "--directory is empty, so there are no names and no actors; write none if that is "
+        "intended");
+  }
+}
+
 // `of_library`: the options that the program has not added.
 void NoteWhatWasGiven(const CLI::App& app, const std::set<const CLI::Option*>& of_library,
                       ParsedFlags* flags) {
@@ -79,6 +98,7 @@ void NoteWhatWasGiven(const CLI::App& app, const std::set<const CLI::Option*>& o
     if (option->get_configurable() && (given || !value.empty())) {
       flags->effective.push_back({name, value, source, own});
     }
+    if (!own) NoteLikelySlips(name, given ? std::optional(value) : std::nullopt, flags);
     if (!given || own) continue;
     if (value.empty() && std::count(std::begin(kProtections), std::end(kProtections), name) > 0) {
       flags->warnings.push_back(name + " is empty (" + source + "), so it is switched off" +

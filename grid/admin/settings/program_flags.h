@@ -30,6 +30,7 @@ struct ParsedFlags {
   std::string config;  // its path
   bool check = false;
   std::vector<std::string> warnings;
+  std::vector<std::string> likely_slips;  // only logged: they change neither --check nor the status
 };
 
 struct SettingsSource {

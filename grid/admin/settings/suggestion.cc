@@ -3,8 +3,40 @@
 #include <algorithm>
 #include <cstddef>
 
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "grid/base/wildcard.h"
+
 namespace grid::admin {
 namespace {
+
+// The first row counts whose `needs` is known. A * in `foreign` stands for any text.
+constexpr struct {
+  const char* foreign;  // separated by spaces
+  const char* needs;
+  const char* hint = nullptr;  // null: use `needs`
+} kForeignWords[] = {
+    {"-c -f --conf --config-file *.yaml *.yml", "--config"},
+    {"--endpoint --endpoints --server --host --addr --address --url --target -H -s", "--remote"},
+    {"--peers --seed --seeds --members --initial-cluster --retry-join", "--peer"},
+    {"--name --advertise --advertise-addr --host --port -p", "--local"},
+    {"--bind --addr --address", "--listen"},
+    {"--endpoint --endpoints", "--directory"},
+    {"--cacert --ca", "--tls-ca"},
+    {"--cert", "--tls-cert"},
+    {"--key", "--tls-key"},
+    {"-o --format", "--output"},
+    {"-d --data --body {* [*", "--payload"},
+    {"-c --concurrency", "--inflight"},
+    {"-n -z --requests --total", "--duration"},
+    {"-v", "--verbose"},
+    {"get list ls nodes", "members", "use gridctl members for the nodes, or gridctl names"},
+    {"health", "status", "use gridctl status --check"},
+    {"undrain uncordon", "drain", "only a restart of the member ends its drain"},
+    {"version -V", "--version"},
+    {"help", "--help", "use --help, also behind a command"},
+};
 
 // Damerau and Levenshtein's distance, where no letter is exchanged twice.
 size_t Distance(std::string_view a, std::string_view b) {
@@ -44,6 +76,20 @@ std::string NearestTo(std::string_view typed, const std::vector<std::string>& kn
 
 std::string DidYouMean(std::string_view name) {
   return name.empty() ? std::string() : std::string("; did you mean ").append(name).append("?");
+}
+
+std::string HintFor(std::string_view typed, const std::vector<std::string>& known) {
+  for (const auto& [foreign, needs, hint] : kForeignWords) {
+    if (std::find(known.begin(), known.end(), needs) == known.end()) continue;
+    for (const absl::string_view word : absl::StrSplit(foreign, ' ')) {
+      if (internal::MatchesWildcard({word.data(), word.size()}, typed))
+        return hint != nullptr ? absl::StrCat("; ", hint) : absl::StrCat("; use ", needs);
+    }
+  }
+  std::vector<std::string> longer = known;
+  std::erase_if(
+      longer, [&](const std::string& name) { return !name.starts_with(std::string(typed) + "-"); });
+  return DidYouMean(longer.empty() ? NearestTo(typed, known) : absl::StrJoin(longer, " or "));
 }
 
 }  // namespace grid::admin

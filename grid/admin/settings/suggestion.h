@@ -17,6 +17,10 @@ std::string NearestTo(std::string_view typed, const std::vector<std::string>& kn
 // "; did you mean NAME?", or nothing for an empty name.
 std::string DidYouMean(std::string_view name);
 
+// The end of the error about an unknown word: our word for that of another tool, the names that begin with
+// it, or the nearest name. May be empty. `known`: the flags and commands that are valid in its place.
+std::string HintFor(std::string_view typed, const std::vector<std::string>& known);
+
 }  // namespace grid::admin
 
 #endif  // GRID_GRID_ADMIN_SETTINGS_SUGGESTION_H_

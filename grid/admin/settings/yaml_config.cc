@@ -158,8 +158,7 @@ class Reader {
     if (!node.IsScalar()) return file_.Wrong(node, "not the name of a flag");
     std::string key = NormalKey(node.Scalar());
     if (flags_.contains(key)) return key;
-    return file_.Wrong(node,
-                       node.Scalar() + ": unknown" + DidYouMean(NearestTo(key, NamesOf(flags_))));
+    return file_.Wrong(node, node.Scalar() + ": unknown" + HintFor(key, NamesOf(flags_)));
   }
 
   // An error is at the key: a value that is missing has no place.

@@ -6,6 +6,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "grid/base/log.h"
 
 namespace grid::internal {
 
@@ -54,6 +55,13 @@ void RecordStore::Admit(Change change, Completion<Result> completion) {
     return completion.Post(
         absl::ResourceExhaustedError(absl::StrCat(change.name.text(), ": a state of ", size,
                                                   " bytes; StateStore::kMaxBytes is ", kMaxBytes)));
+  }
+  static std::atomic<bool> warned{false};
+  if (change.saves() && change.epoch == 0 && !warned.exchange(true)) {
+    DefaultLog()->Log(LogLevel::kWarning,
+                      absl::StrCat(change.name.text(),
+                                   " is saved with epoch 0, which fences no earlier holder off; "
+                                   "pass ActorContext::epoch"));
   }
   const uint64_t bytes = size + 1024;  // a change without a state takes memory too
   if ((*waiting_bytes_ += bytes) > max_waiting_bytes_) {

@@ -15,6 +15,23 @@
 #include "grid/transport/adopter.h"
 
 namespace grid::internal {
+namespace {
+
+// Debian and Ubuntu often map a machine's own name to 127.0.1.1.
+void WarnOfLoopbackName(ManagerContext& context, const std::string& bound) {
+  const absl::StatusOr<HostUrl> own = ParseHostUrl(context.options.local);
+  if (ListenAddressOf(context.options.local).value_or("") != bound || IsIpAddress(own->host))
+    return;
+  if (own->host.starts_with("localhost.") || own->host.ends_with("localhost")) return;
+  context.Log(
+      LogLevel::kWarning,
+      absl::StrCat("the host name ", own->host,
+                   " resolves only to a loopback address here, so other machines can't connect; "
+                   "correct /etc/hosts, or give --listen an IP address, such as 0.0.0.0:",
+                   own->port));
+}
+
+}  // namespace
 
 std::string_view RefusalName(HttpRefusal refusal) {
   switch (refusal) {
@@ -156,6 +173,7 @@ absl::StatusOr<uint16_t> Acceptor::Listen(const std::string& address) {
   auto listener = core_.network()->Listen(std::move(request));
   if (!listener.ok()) return listener.status();
   const uint16_t port = (*listener)->port();
+  if ((*listener)->only_loopback()) WarnOfLoopbackName(context_, bound);
   std::lock_guard lock(mutex_);
   if (phase_ != Phase::kOpen) return absl::FailedPreconditionError("the manager is stopping");
   listeners_.push_back(*std::move(listener));

@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <fstream>
 #include <future>
+#include <set>
 #include <sstream>
 #include <thread>
 #include <vector>
@@ -35,6 +36,47 @@ TEST(StateStoreTest, Folder_OutlivesTheProcess) {
   EXPECT_EQ((*again)->Load(N("r/k/a/below"), 1, asio::use_future).get().value(), "");
   EXPECT_EQ((*again)->Load(N("r/k/a"), 5, asio::use_future).get().status().code(),
             absl::StatusCode::kFailedPrecondition);
+}
+
+TEST(StateStoreTest, Folder_StoresThatOpenAtOnceMakeOneId) {
+  const test::TempDir folder;
+  std::filesystem::create_directory(folder.File("states"));
+  std::vector<std::future<std::string>> ids;
+  for (int i = 0; i < 8; ++i) {
+    // Under another path, a store opens the folder as another process would.
+    const std::string path = folder.File(std::to_string(i));
+    std::filesystem::create_directory_symlink(folder.File("states"), path);
+    ids.push_back(std::async(std::launch::async, [path] {
+      EXPECT_TRUE(MakeFolderStateStore(path).ok());
+      std::string id;
+      std::ifstream(path + "/!id") >> id;
+      return id;
+    }));
+  }
+  std::set<std::string> distinct;
+  for (auto& id : ids) distinct.insert(id.get());
+  ASSERT_EQ(distinct.size(), 1u);
+  EXPECT_EQ(distinct.begin()->size(), 16u);
+  EXPECT_EQ(std::distance(std::filesystem::directory_iterator(folder.File("states")), {}), 1);
+}
+
+TEST(StateStoreTest, Folder_OpensWhereNoIdCanBeMade) {
+  EXPECT_TRUE(MakeFolderStateStore("/proc/self/task").ok());
+}
+
+TEST(StateStoreTest, Folder_StoresShareTheirThreads_AndEachAwaitsItsOwnSaves) {
+  const test::TempDir folder;
+  const auto threads = [] {
+    return std::distance(std::filesystem::directory_iterator("/proc/self/task"), {});
+  };
+  std::vector<std::shared_ptr<StateStore>> stores = {*MakeFolderStateStore(folder.File("states"))};
+  const auto before = threads();
+  for (int i = 0; i < 20; ++i) stores.push_back(*MakeFolderStateStore(folder.File("./states/")));
+  EXPECT_LE(threads(), before);
+  for (int i = 1; i <= 20; ++i)
+    stores.back()->Save(N("r/k/a"), 1, std::to_string(i), [](const absl::Status&) {});
+  stores.pop_back();
+  EXPECT_EQ(stores[0]->Load(N("r/k/a"), 1, asio::use_future).get().value(), "20");
 }
 
 // As two processes would: each has its own lock files open.

@@ -276,7 +276,7 @@ TEST(StatesTest, RetriedCallAwaitsARepeatedStartUntilItsDeadline) {
 
 TEST(StatesTest, AccessorWithoutItsComponentNamesHasDirectory) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
-  EXPECT_DEATH(Subject().MakeNode().actors(), "before Start; check Node::HasDirectory");
+  EXPECT_DEATH(Subject().MakeNode().actors(), "before Start; .*; check Node::HasDirectory");
 }
 
 }  // namespace

@@ -4,12 +4,20 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <atomic>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <csignal>
+#include <functional>
 #include <future>
+#include <memory>
 #include <string>
+#include <vector>
 
+#include "grid/admin.h"
+#include "grid/node.h"
+#include "grid/testing/capture_log.h"
 #include "handlers/delivery.h"
 #include "handlers/single_handler.h"
 #include "tests/live/tools_fixture.h"
@@ -49,6 +57,67 @@ TEST(Serve, ServesUntilASignal_AndLetsWhatRunsFinish) {
   EXPECT_TRUE(served.get().ok());
   EXPECT_EQ(kGreet.CallBlocking(client.Connection(names.node), "you").status().code(),
             absl::StatusCode::kUnavailable);
+}
+
+// Sends SIGTERM once Serve handles it.
+absl::Status ServeUntilSignalled(const std::function<absl::Status()>& serve,
+                                 const std::function<void()>& meanwhile) {
+  std::signal(SIGTERM, SIG_DFL);
+  auto served = std::async(std::launch::async, serve);
+  EXPECT_TRUE(WaitUntil([] {
+    struct sigaction action = {};
+    return sigaction(SIGTERM, nullptr, &action) == 0 && action.sa_handler != SIG_DFL;
+  }));
+  meanwhile();
+  kill(getpid(), SIGTERM);
+  return served.get();
+}
+
+TEST(Serve, AcceptsARunningManager_WithOrWithoutAListener) {
+  for (const bool listens : {false, true}) {
+    const Names names;
+    Manager server({.local = names.node, .log = NullLog()});
+    ASSERT_TRUE(listens ? server.StartListening().ok() : server.Start().ok());
+    const auto connect = [&] {
+      Manager client(ClientOptions());
+      EXPECT_TRUE(client.AddPeer(names.node).ok() && client.Start().ok());
+      EXPECT_TRUE(client.Connection(names.node).WaitConnectedBlocking(kLimit).ok());
+    };
+    EXPECT_EQ(ServeUntilSignalled([&] { return Serve(server); }, connect), absl::OkStatus());
+  }
+}
+
+TEST(Serve, AcceptsANodeThatHasSubscribed) {
+  constexpr MessageType<int> kNews{"serve.news"};
+  std::atomic<int> received = 0;
+  Node node({.local = Names().node, .manager = {.log = NullLog()}});
+  ASSERT_TRUE(node.Start().ok());
+  ASSERT_TRUE(node.Subscribe("shop/news", kNews, [&](const int& news) { received = news; }).ok());
+  const auto publish = [&] { EXPECT_TRUE(node.Topic("shop/news").SendBlocking(kNews, 7).ok()); };
+  EXPECT_EQ(ServeUntilSignalled([&] { return Serve(node); }, publish), absl::OkStatus());
+  EXPECT_EQ(received, 7);
+}
+
+TEST(Serve, AManagerIsNotReadyDuringItsDrainDelay) {
+  const Names names;
+  const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+  Manager server({.local = names.node, .log = log});
+  const auto admin = Admin::Start(server, {.address = AddressOf(names.other)}).value();
+  auto served = std::async(std::launch::async, [&] {
+    return Serve(server, {.drain_delay = std::chrono::milliseconds(100)});
+  });
+  ASSERT_TRUE(WaitUntil([&] { return Body(Http(names.other, "GET", "/readyz")) == "ready\n"; }));
+  ASSERT_EQ(kill(getpid(), SIGTERM), 0);
+  ASSERT_TRUE(WaitUntil([&] { return log->Count("leaving: no longer ready") == 1; }));
+  EXPECT_EQ(Body(Http(names.other, "GET", "/readyz")), "not ready: leaving\n");
+  EXPECT_TRUE(served.get().ok());
+  const std::vector<testing::LogLine> lines = log->lines();
+  const auto time_of = [&](const char* start) {
+    return std::ranges::find_if(lines,
+                                [&](const auto& line) { return line.text.starts_with(start); })
+        ->time;
+  };
+  EXPECT_GE(time_of("draining") - time_of("leaving"), std::chrono::milliseconds(100));
 }
 
 TEST(Serve, SaysWhyItCantBegin) {

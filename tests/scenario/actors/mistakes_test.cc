@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <boost/asio/detached.hpp>
 #include <chrono>
 #include <functional>
 #include <memory>
@@ -9,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "grid/actor/producer.h"
 #include "grid/actor/subscriber.h"
 #include "grid/sleep.h"
 #include "grid/testing/probe.h"
@@ -85,6 +87,76 @@ class ActorMistakesTest : public ::testing::Test {
                                                .max_write = std::chrono::microseconds(1)},
                                    .drift = 0}};
 };
+
+TEST_F(ActorMistakesTest, AnActorThatAwaitsItselfIsNamedOnce) {
+  Start(With([](OpenActor& actor, ActorContext&) {
+    actor.On(kNote, [](int left, ActorContext& context) -> asio::awaitable<absl::Status> {
+      const Recipients self = context.system().To(kName);
+      if (left == 0) co_return absl::OkStatus();
+      co_return co_await self.Send(kNote, left - 1);
+    });
+  }));
+  simulation_.actors(0).To(kName).Send(kNote, 1, [](const absl::Status&) {});
+  simulation_.RunFor(seconds(9));
+  EXPECT_EQ(Warnings("in a circle"), 0u);
+  simulation_.RunFor(seconds(60));
+  EXPECT_EQ(Warnings("actor app/news/1 has awaited for 10 s while 1 messages queue"), 1u);
+  EXPECT_EQ(Warnings("in a circle"), 1u);
+}
+
+TEST_F(ActorMistakesTest, ALongWaitWithoutAQueue_AndAQueueWithoutALongWait_AreNotNamed) {
+  Start(Hears(kNote, [](const int& time) -> asio::awaitable<absl::Status> {
+    co_return co_await grid::Sleep(seconds(time));
+  }));
+  EXPECT_EQ(Publish(30), absl::OkStatus());
+  for (int i = 0; i < 5; ++i)
+    simulation_.actors(0).To(kName).Send(kNote, 8, [](const absl::Status&) {});
+  simulation_.RunFor(seconds(60));
+  EXPECT_EQ(Warnings("has awaited"), 0u);
+}
+
+TEST_F(ActorMistakesTest, FailuresOfDetachedMessagesAreLoggedAtALimitedRate) {
+  Start(With([](OpenActor&, ActorContext&) {}), 0);
+  ActorSystem& system = simulation_.actors(1);
+  const auto count = [&](const auto& send, std::string_view text) {
+    simulation_.cluster().log(1).Clear();
+    for (int i = 0; i < 50; ++i) send();
+    simulation_.RunFor(seconds(30));
+    return Warnings(text);
+  };
+  EXPECT_EQ(
+      count([&] { system.To("app/none/1").Send(kNote, 1, asio::detached); },
+            "message of type \"mistakes.note\" to names(app/none/1) has failed: no actor matches"),
+      10u);
+  EXPECT_EQ(count([&] { system.To("app/none/1").Send(kNote, 1, [](const absl::Status&) {}); },
+                  "has failed"),
+            0u);
+  EXPECT_EQ(count([&] { system.Topic("app/news").Send(kNote, 1, asio::detached); },
+                  "subscribers not reached"),
+            10u);
+  EXPECT_EQ(count([&] { system.Topic("app/news").Publish(kNote, 1, asio::detached); },
+                  "subscribers not reached"),
+            10u);
+  EXPECT_EQ(count([&] { system.Topic("app/quiet").Send(kNote, 1, asio::detached); }, "has failed"),
+            0u);
+}
+
+TEST_F(ActorMistakesTest, AProducerLogsRefusedAndAbandonedItems) {
+  constexpr MessageType<std::vector<int>> kBatch{"mistakes.batch"};
+  auto producer = Producer<int>::Make(simulation_.actors(1).To(kName), kBatch,
+                                      {.io = &simulation_.cluster().io(),
+                                       .linger = seconds(60),
+                                       .max_queue = 3,
+                                       .clock = simulation_.cluster().shared_clock()})
+                      .value();
+  for (int i = 0; i < 3; ++i) producer->Produce(i, [](const absl::Status&) {});
+  producer->Produce(3, asio::detached);
+  producer.reset();
+  simulation_.RunFor(seconds(1));
+  EXPECT_EQ(Warnings("to names(app/news/1) has failed: 3 items of"), 1u);
+  EXPECT_EQ(Warnings("to names(app/news/1) has failed: it was destroyed with 3 unfinished items"),
+            1u);
+}
 
 TEST_F(ActorMistakesTest, CoroutineSubscriberHandlesOneMessageAtATime) {
   Start(Hears(kNote, [this](const int& number) -> asio::awaitable<absl::Status> {

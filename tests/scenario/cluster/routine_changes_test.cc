@@ -178,6 +178,18 @@ TEST(NewcomerTest, TheDirectoryListsAsManyAttributesAsGossipAccepts) {
   EXPECT_EQ(listed, own());
 }
 
+TEST(NewcomerTest, TheComparedSettingsTakeNoRoomFromTheProgramsAttributes) {
+  testing::Simulation simulation({.nodes = 1});
+  simulation.RunFor(seconds(20));
+  AttributeChanges changes;
+  for (size_t i = 1; i < kMaxAttributes; ++i) changes[absl::StrCat("key", i)] = "x";
+  absl::Status changed = absl::UnknownError("pending");
+  simulation.members(0).Change(changes, [&](const absl::Status& status) { changed = status; });
+  simulation.RunFor(seconds(10));
+  EXPECT_EQ(changed, absl::OkStatus());
+  EXPECT_FALSE(simulation.members(0).View()->members.at(0).attributes.contains("_grid-settings"));
+}
+
 constexpr MessageType<std::pair<int, std::string>> kBlock{"changes.block"};
 
 struct Store final : Actor {

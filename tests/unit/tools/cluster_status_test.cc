@@ -46,6 +46,19 @@ internal::MemberReports Told() {
   return {.members = {a, {.member = "http://b:1", .error = "disconnected"}, c}};
 }
 
+TEST(ClusterStatusTest, NamesSettingsThatDiffer_ButNotThoseThatAreMissingOrOfAnOutsider) {
+  internal::MemberReports told = Told();
+  const std::vector<std::string> usual = ProblemsOf(Report(), told);
+  told.members[0].directory.settings = {{"/cache", "1"}, {"/state", "1"}, {"token", "yes"}};
+  told.members.push_back(
+      {.member = "http://outside:1", .directory = {.settings = {{"token", "no"}}}});
+  EXPECT_EQ(ProblemsOf(Report(), told), usual);
+  told.members[2].directory.settings = {{"/state", "2"}, {"token", "yes"}};
+  ASSERT_EQ(ProblemsOf(Report(), told).size(), usual.size() + 1);
+  EXPECT_THAT(ProblemsOf(Report(), told)[0],
+              HasSubstr("state folder /state (1 at http://a:1, 2 at http://c:1)"));
+}
+
 TEST(ClusterStatusTest, ShowsTheLeaderAndTheVoters_AndWhatBlocksOrBlindsAMember) {
   internal::MemberReports told = Told();
   told.members[0].directory = {.leader = "http://c:1", .voters = {"http://a:1", "http://c:1"}};

@@ -76,6 +76,8 @@ class ActorCell final : public ResidentBox {
   TimePoint EarliestDeadline();
   // Logs a warning if the actor is stuck, and was not at the previous check.
   void LogIfStuck(TimePoint now);
+  // Logs a warning after ActorOptions::warn_after, if `limit` allows one for the actor's kind.
+  void LogIfAwaiting(TimePoint now, LogLimit& limit);
 
   const ActorOptions& options() const { return options_; }
   const boost::asio::strand<boost::asio::io_context::executor_type>& executor() const {
@@ -106,7 +108,7 @@ class ActorCell final : public ResidentBox {
 
  private:
   // How strictly it stops; grows only.
-  enum class Stopping : int { kNo, kAfterQueue, kAfterCurrent, kKill };
+  enum class Stopping : uint8_t { kNo, kAfterQueue, kAfterCurrent, kKill };
   // What there is to do next.
   enum class Next {
     kCoroutine,  // this letter, in a lane
@@ -188,13 +190,14 @@ class ActorCell final : public ResidentBox {
 
   const ActorOptions options_;
   const boost::asio::strand<boost::asio::io_context::executor_type> strand_;
-  std::atomic<Stopping> stopping_{Stopping::kNo};  // changed with the lock
 
   std::atomic<TimePoint> begun_through_{};  // the messages that arrived before this have begun
   // The deadlines of the running calls. Only an actor that runs several at a time needs the set.
   std::atomic<TimePoint> deadline_{Letter::kNoDeadline};
   std::unique_ptr<std::multiset<TimePoint>> more_deadlines_ ABSL_GUARDED_BY(mutex_);
 
+  // The start of the latest coroutine, unless one has ended since.
+  std::atomic<TimePoint> awaits_since_{TimePoint::max()};
   std::atomic<bool> was_stuck_{false}, stopped_itself_{false};
   std::atomic<bool> started_with_hook_{false}, retiring_{false};
   std::atomic<bool> asked_to_retire_{false};  // with or without a hook
@@ -219,16 +222,19 @@ class ActorCell final : public ResidentBox {
   Ring<TimePoint> restarts_;
   TimePoint began_;                     // of the first launch
   LetterCounters* counters_ = nullptr;  // of the last letter
-  uint64_t handled_ = 0;                // not counted yet
   TimePoint used_;  // when the last letter began, or a coroutine was seen to run
   TimePoint idle_since_ ABSL_GUARDED_BY(mutex_);
-  bool launching_ = false;
-  bool launched_ = false;
-  bool finished_ = false;          // no message or timer begins any more
-  bool hook_waits_ = false;        // for its permit
-  bool interrupted_ = false;       // a kill or an exception may have left the state half changed
-  bool in_plain_handler_ = false;  // its response may resume a lane before it returns
+  // The rest shares eight bytes, which keeps an idle cell within 1 KiB.
+  uint32_t handled_ = 0;  // not counted yet
   uint16_t restarts_since_failed_one_ = UINT16_MAX;
+  bool launching_ : 1 = false;
+  bool launched_ : 1 = false;
+  bool finished_ : 1 = false;     // no message or timer begins any more
+  bool hook_waits_ : 1 = false;   // for its permit
+  bool interrupted_ : 1 = false;  // a kill or an exception may have left the state half changed
+  bool in_plain_handler_ : 1 = false;  // its response may resume a lane before it returns
+
+  std::atomic<Stopping> stopping_{Stopping::kNo};  // any thread; changed with the lock
 };
 
 }  // namespace grid::internal

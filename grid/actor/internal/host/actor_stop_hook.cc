@@ -90,7 +90,8 @@ void ActorCell::BeginStopHook() {
 }
 
 void ActorCell::RunStopHook() {
-  const bool waited = std::exchange(hook_waits_, false);  // otherwise a kill has ended the actor
+  const bool waited = hook_waits_;  // otherwise a kill has ended the actor
+  hook_waits_ = false;
   if (!waited || !MayRunStopHook()) {
     runtime_->hook_permits->Release(this);
     if (waited) SkipStopHook();

@@ -87,7 +87,8 @@ ActorCell::NextLetter ActorCell::Advance(size_t& budget) {
       return {Next::kCoroutine, std::move(letter), coroutine};
     }
     const TimePoint deadline = BeginCall(*letter);
-    const bool nested = std::exchange(in_plain_handler_, true);
+    const bool nested = in_plain_handler_;
+    in_plain_handler_ = true;
     RunPlain(*letter, std::get<Actor::PlainBehaviour>(*behaviour), *time, budget);
     in_plain_handler_ = nested;
     EndCall(deadline);
@@ -221,6 +222,21 @@ void ActorCell::LogIfStuck(TimePoint now) {
                    " s after the deadline; check the disk, lock or service that it waits for"));
 }
 
+void ActorCell::LogIfAwaiting(TimePoint now, LogLimit& limit) {
+  const TimePoint since = awaits_since_.load(std::memory_order_relaxed);
+  if (options_.warn_after.count() == 0 || since > now - options_.warn_after) return;
+  const size_t queued = waiting();
+  if (queued == 0 || !limit.Due(KindOfName(name().text()), now)) return;
+  runtime_->log->Log(
+      LogLevel::kWarning,
+      absl::StrCat(
+          "actor ", name().text(), " has awaited for ", (now - since) / std::chrono::seconds(1),
+          " s while ", queued,
+          " messages queue behind it; if actors wait for each other in a circle, send with "
+          "Acknowledgement::kDelivered or raise ActorOptions::concurrency; for a slow handler, "
+          "raise ActorOptions::warn_after"));
+}
+
 void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour, TurnClock& time,
                          size_t& budget) {
   // The answer may resume another lane, which begins further letters.
@@ -277,6 +293,7 @@ bool ActorCell::RunDueTimer(TimePoint now) {
   Count(runtime_->counters[&ActorStats::timers_run]);
   if (due->function.coroutine != nullptr) {
     if (lanes_.empty() && waiting() == 0) begun_through_ = now;
+    awaits_since_.store(now, std::memory_order_relaxed);
     StartLane(RunTimerCoroutine(*std::move(due)));
     return true;
   }
@@ -298,6 +315,7 @@ asio::awaitable<void> ActorCell::RunTimerCoroutine(ActorTimers::Due due) {
     // An operation that a kill has cancelled is no failure.
     if (stopping() != Stopping::kKill) OnException("a timer", std::current_exception());
   }
+  awaits_since_.store(TimePoint::max(), std::memory_order_relaxed);
   interrupted_ |= stopping() == Stopping::kKill;
   timers_->Done(std::move(due), runtime_->clock->Now());
   AskTimers();
@@ -355,6 +373,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
     const TimePoint begun = used_;
     const bool acknowledged = current->acknowledge != Acknowledgement::kProcessed;
     const TimePoint deadline = BeginCall(*current);
+    awaits_since_.store(begun, std::memory_order_relaxed);
     std::exception_ptr exception;
     {
       ActorContext context(*this, &*current);
@@ -364,6 +383,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
         exception = std::current_exception();
       }
     }
+    awaits_since_.store(TimePoint::max(), std::memory_order_relaxed);
     EndCall(deadline);
     ++handled_;
     counters.End(runtime_->clock->Now() - begun);

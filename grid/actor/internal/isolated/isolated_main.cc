@@ -199,7 +199,7 @@ class IsolatedMain {
         [this, kind, start = *std::move(arguments)] { return MakeGuest(*kind, start); });
     cell_->Start(
         frame.epoch, LeaseToken(lease_), Completion<absl::Status>([this](absl::Status started) {
-          const bool hook = started.ok() && cell_->has_stop_hook();
+          const bool hook = started.ok() && cell_->started_with_hook();
           PostTo(io_, [this, hook, started = std::move(started)] { OnStarted(started, hook); });
         }));
   }

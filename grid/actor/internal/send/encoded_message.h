@@ -3,12 +3,14 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_SEND_ENCODED_MESSAGE_H_
 #define GRID_GRID_ACTOR_INTERNAL_SEND_ENCODED_MESSAGE_H_
 
+#include <boost/asio/detached.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -18,6 +20,7 @@
 #include "grid/actor/publication.h"
 #include "grid/actor/target.h"
 #include "grid/base/clock.h"
+#include "grid/base/log.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/name.h"
 #include "handlers/call_meta.h"
@@ -113,6 +116,26 @@ using CallCompletion = Completion<RawResult>;
 using SendCompletion = Completion<absl::Status>;
 using NextCompletion = Completion<absl::StatusOr<std::optional<RawResult>>>;
 using ResultsCompletion = Completion<RawResults>;
+
+template <typename Token>
+inline constexpr bool kIsDetached = std::is_same_v<std::decay_t<Token>, asio::detached_t>;
+
+// The callback that replaces asio::detached: it logs a failure, at a limited rate.
+struct FailureLogger {
+  void operator()(const absl::Status& status) const {
+    if (!status.ok()) Log("a detached message", status);
+  }
+  // For the report of a publication.
+  template <typename Report>
+  void operator()(const absl::StatusOr<Report>& report) const {
+    (*this)(report.ok() ? report->status() : report.status());
+  }
+  void Log(const char* subject, const absl::Status& why) const;
+
+  std::shared_ptr<RecipientsCore> to;  // may be null
+  std::string_view type;
+  std::shared_ptr<LogSink> log = nullptr;  // null: that of the actor system
+};
 
 // Each of these: `core` may be null, which is kFailedPrecondition, not sent.
 

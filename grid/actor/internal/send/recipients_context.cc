@@ -27,6 +27,7 @@ struct OutboxMaker {
 RecipientsContext::RecipientsContext(RecipientsContextOptions options)
     : io_(*options.io),
       clock_(options.clock != nullptr ? std::move(options.clock) : RealClock()),
+      log_(std::move(options.log)),
       limits_(options.limits),
       letters_(options.post->letters()),
       alarms_(std::make_shared<Alarms>(io_, clock_)),

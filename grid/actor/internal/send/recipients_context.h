@@ -36,6 +36,8 @@
 #include "grid/actor/internal/send/outbox.h"
 #include "grid/actor/internal/send/room_queues.h"
 #include "grid/base/clock.h"
+#include "grid/base/log.h"
+#include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
 #include "grid/directory/directory.h"
 #include "grid/loop/alarms.h"
@@ -52,6 +54,7 @@ struct RecipientsContextOptions {
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
   ActorLimits limits = {};
   uint64_t seed = 0;  // of routing, pauses and call ids; 0: from the system
+  std::shared_ptr<LogSink> log = NullLog();
 };
 
 // The unfinished publications of one publisher, for the subscribers on its own node.
@@ -96,6 +99,9 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   // Null once closed.
   std::shared_ptr<MessageCarrier> carrier();
   Alarms& alarms() { return *alarms_; }
+  // For failures that no caller receives.
+  LogSink& log() const { return *log_; }
+  FailureLogLimit& log_limit() { return log_limit_; }
   const std::string& self() const { return letters_->self(); }
 
   // For calls and publishers: not 0, and another one each time, also in another process.
@@ -162,6 +168,8 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
 
   boost::asio::io_context& io_;
   const std::shared_ptr<Clock> clock_;
+  const std::shared_ptr<LogSink> log_;
+  FailureLogLimit log_limit_;
   const ActorLimits limits_;
   const std::shared_ptr<const LocalLetters> letters_;
   const std::shared_ptr<Alarms> alarms_;

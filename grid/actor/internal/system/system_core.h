@@ -190,7 +190,8 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   const std::shared_ptr<SubscriptionEnds> subscription_ends_;
   TopicTable publishers_{options_.limits.max_locations / 2};
 
-  LogLimit starved_told_{std::chrono::minutes(1), 1};  // the control thread
+  LogLimit starved_told_{std::chrono::minutes(1), 1};          // the control thread
+  LogLimit awaiting_warnings_{std::chrono::minutes(1), 1000};  // by kind; control thread
   std::atomic<uint64_t> changes_{0};
 
   mutable std::mutex mutex_;

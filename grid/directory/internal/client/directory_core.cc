@@ -160,9 +160,13 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_cl
     incarnation_ = IncarnationAfter(grant->earlier);
     return Renew();
   }
+  const auto exchange_error = [&] {
+    std::lock_guard lock(backend_mutex_);
+    return std::exchange(renewal_error_, grant.status());
+  };
   if (grant.ok()) {
     ++stats_[&DirectoryStats::renewals];
-    failure_told_ = false;
+    exchange_error().IgnoreError();
     renew_timer_->Succeeded();
     renew_timer_->Set(InLoopTime(asked + Scaled(options_.renew)));
     lost_shared_ &= !said_returning_;
@@ -175,7 +179,7 @@ void DirectoryCore::OnRenewed(uint64_t incarnation, TimePoint asked, bool all_cl
   const absl::Status& why = grant.status();
   const bool starts = stats_[&DirectoryStats::renewals] == 0 && MayPass(why) &&
                       renew_timer_->failures() < kQuietFailures;
-  if (!starts && !std::exchange(failure_told_, true)) {
+  if (!starts && exchange_error().ok()) {
     // A connection logs its own cause.
     const std::string cause = IsDisconnected(why)
                                   ? "there is no connection to it"
@@ -541,7 +545,7 @@ absl::StatusOr<Resolution> DirectoryCore::Resolved(const Selector& selector,
     return Resolution{.entries = *std::move(found), .complete = complete};
   }
   // A table that renews our lease is only busy: it is asked again.
-  const bool busy = MissedItsTurn(found.status()) && !failure_told_;
+  const bool busy = MissedItsTurn(found.status()) && RenewalError().ok();
   if (busy || !MayPass(found.status())) return found.status();
   std::optional<std::vector<Entry>> seen = LastSeen(selector, text);
   if (!seen.has_value()) return found.status();
@@ -599,6 +603,16 @@ DirectoryStats DirectoryCore::Stats() const {
   if (backend_ != nullptr) backend_->AddStats(stats);
   stats_.AddTo(DirectoryMetrics(), &stats);
   return stats;
+}
+
+absl::Status DirectoryCore::RenewalError() const {
+  std::lock_guard lock(backend_mutex_);
+  return renewal_error_;
+}
+
+std::string DirectoryCore::BackendId() const {
+  std::lock_guard lock(backend_mutex_);
+  return backend_ != nullptr ? backend_->id() : "";
 }
 
 std::vector<std::string> DirectoryCore::LimitsReached() const {

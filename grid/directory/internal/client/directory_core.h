@@ -65,6 +65,8 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   absl::StatusOr<Watcher> Watch(Selector selector, WatchUse use);
   DirectoryStats Stats() const;
   std::vector<std::string> LimitsReached() const;
+  absl::Status RenewalError() const;
+  std::string BackendId() const;
 
   // Leads to the directory's thread; shut by Close.
   const std::shared_ptr<IoGate>& gate() const { return gate_; }
@@ -196,7 +198,6 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   bool lost_shared_ = false;                    // since the last renewal that was granted
   bool said_returning_ = false;                 // in the last renewal
   bool renew_again_ = false;                    // once the answer is there
-  bool failure_told_ = false;                   // since the last renewal
   TimePoint until_;                             // while up_; by LeaseNow
   std::shared_ptr<LeaseToken::State> session_;  // the tokens of attached holds follow it
   absl::Status why_down_;
@@ -213,6 +214,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   // Also for backend_: our thread changes it, and other threads use it, only under the lock.
   mutable std::mutex backend_mutex_;
   DirectoryStats backend_stats_ ABSL_GUARDED_BY(backend_mutex_);  // of a backend that has gone
+  absl::Status renewal_error_ ABSL_GUARDED_BY(backend_mutex_);
   // Null after LetGo. Declared last, so that it is destroyed before the members its callbacks use.
   std::unique_ptr<DirectoryBackend> backend_;
 };

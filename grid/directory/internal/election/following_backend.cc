@@ -4,11 +4,13 @@
 #include <chrono>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "grid/base/creation_order.h"
 #include "grid/directory/internal/client/hosted_backend.h"
 #include "grid/directory/internal/election/election.h"
 #include "grid/directory/internal/server/registry_host.h"
 #include "handlers/internal/status_in.h"
+#include "handlers/internal/status_text.h"
 
 namespace grid::internal {
 namespace {
@@ -94,6 +96,8 @@ absl::Status FollowingBackend::OnFailure(absl::Status why, bool hangs) {
   }
   if (current_host_.empty())
     return absl::UnavailableError("the directory's voters are not known yet");
+  if (const auto& [leader, error] = unreachable_; !leader.empty() && hint == leader)
+    return WithText(why, absl::StrCat("can't reach the directory leader ", leader, ": ", error));
   return no_server ? absl::UnavailableError(why.message()) : why;
 }
 
@@ -141,6 +145,8 @@ void FollowingBackend::Probe(const std::string& host, bool follows_hint) {
         // Only the leader has a registry.
         if (found.ok() || IsRegistryFull(found.status())) return MoveTo(host);
         const std::string hint = LeaderHint(found.status()).value_or("");
+        if (hint.empty() && !hints_.empty() && host == hints_.back())
+          unreachable_ = {host, std::string(found.status().message())};
         AddHint(hint);
         if (follows_hint && !hint.empty()) Probe(hint, /*follows_hint=*/false);
       });
@@ -148,6 +154,7 @@ void FollowingBackend::Probe(const std::string& host, bool follows_hint) {
 
 void FollowingBackend::MoveTo(const std::string& host) {
   lost_.reset();
+  unreachable_ = {};
   timer_->Clear();
   const bool moved = host != current_host_;
   // A host that responds to probes but fails other requests is not asked in a tight loop.

@@ -20,6 +20,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -92,7 +93,9 @@ class FollowingBackend final : public DirectoryBackend {
   std::optional<TimePoint> lost_;  // since when; nullopt while there is a leader
   std::deque<std::string> hints_;  // leaders that hosts have named, the newest last
   std::set<std::string> probing_;
-  std::string probed_last_;                   // empty at the start of a search
+  std::pair<std::string, std::string>
+      unreachable_;          // a leader that a host has named, and the error of its probe
+  std::string probed_last_;  // empty at the start of a search
   TimePoint next_search_ = TimePoint::min();  // at the earliest
   std::optional<LoopTimer> timer_;
 

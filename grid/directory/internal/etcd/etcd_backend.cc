@@ -76,6 +76,7 @@ void EtcdBackend::Grant(const std::shared_ptr<Opening>& opening) {
                 [this, opening](absl::StatusOr<json::object> answer) {
                   if (!answer.ok()) return opening->done(answer.status());
                   opening->lease = JsonNumber(*answer, "ID");
+                  cluster_id_ = JsonNumber(JsonObject(*answer, "header"), "cluster_id");
                   ReplaceOlder(opening);
                 });
 }
@@ -494,6 +495,11 @@ void EtcdBackend::ResolveNow(Selector selector, Duration limit, Done<std::vector
                   for (auto& [key, entry] : found) entries.push_back(std::move(entry));
                   done(std::move(entries));
                 });
+}
+
+std::string EtcdBackend::id() const {
+  const uint64_t id = cluster_id_;
+  return id != 0 ? absl::StrCat(absl::Hex(id)) : "";
 }
 
 void EtcdBackend::AddStats(DirectoryStats& stats) const {

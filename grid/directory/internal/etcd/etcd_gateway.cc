@@ -30,8 +30,9 @@ absl::Status ErrorOf(const json::object& error, int http) {
   if (code <= 0 && http == 404) {
     return absl::UnavailableError(
         absl::StrCat(message,
-                     ": the endpoint has no HTTP/JSON gateway (/v3); run etcd 3.4 or later with "
-                     "enable-grpc-gateway set to true"));
+                     ": the endpoint has no HTTP/JSON gateway (/v3); use etcd's client port (2379, "
+                     "not 2380), and "
+                     "run etcd 3.4 or later with enable-grpc-gateway set to true"));
   }
   if (code <= 0 || code > 16) return absl::UnavailableError(message);
   if (absl::StrContains(message, "database space exceeded")) {

@@ -1,0 +1,60 @@
+// The settings that must agree among the members of a cluster, and the search for differences. None of
+// them is secret.
+//
+//   certificate=no, directory=hosted, token=yes, "/var/lib/shop/state"=5f0c9d1e22ab7310
+#ifndef GRID_GRID_NODE_COMPARED_SETTINGS_H_
+#define GRID_GRID_NODE_COMPARED_SETTINGS_H_
+
+#include <boost/asio/io_context.hpp>
+#include <chrono>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "grid/base/log_limit.h"
+#include "grid/loop/loop_timer.h"
+#include "grid/manager.h"
+#include "grid/membership/membership.h"
+#include "grid/node_options.h"
+
+namespace grid::internal {
+
+// The member's attribute with that text. All releases leave a key that begins so out of their pages.
+inline constexpr char kSettingsAttribute[] = "_grid-settings";
+
+// By their keys in NodeOptions::may_differ. A setting that a member leaves out is no difference.
+using ComparedSettings = std::map<std::string, std::string>;
+
+// `etcd_id`: that of etcd's cluster; empty if it is not known.
+ComparedSettings ComparedSettingsOf(const NodeOptions& options, const Manager& manager,
+                                    const std::string& etcd_id = {});
+
+// One sentence for each key whose values differ. If `is_public`, none says which member needs no credentials.
+std::map<std::string, std::string> DescribeDifferences(
+    const std::map<std::string, ComparedSettings>& by_member, bool is_public = false);
+
+// Publishes this member's settings in kSettingsAttribute, and logs the differences from those of
+// the others. Belongs to the thread of `io`. Everything must outlive it.
+class SettingsComparison final {
+ public:
+  // `problem` returns a further fault of the settings to log, or nothing.
+  SettingsComparison(boost::asio::io_context& io, const Manager& manager, Membership& members,
+                     std::function<ComparedSettings()> own, std::function<std::string()> problem);
+
+ private:
+  void Compare();
+
+  Membership& members_;
+  const std::shared_ptr<Clock> clock_;
+  const std::shared_ptr<LogSink> log_;
+  const std::function<ComparedSettings()> own_;
+  const std::function<std::string()> problem_;
+  std::map<std::string, std::string> differences_;  // of the previous comparison
+  LogLimit warnings_{std::chrono::hours(1), 64};
+  LoopTimer timer_;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_NODE_COMPARED_SETTINGS_H_
