@@ -133,11 +133,19 @@ void AddDifferences(const ClusterReport& report, const MemberReports& told,
                     std::vector<std::string>& problems) {
   // Leave out the peers that the program has added, because they may belong to another cluster.
   std::set<std::string> members;
-  for (const ReportedMember& member : report.members) members.insert(member.name);
   for (const MemberReport& member : told.members)
     members.insert(member.directory.absent.begin(), member.directory.absent.end());
+  const auto is_plain = [](const MemberReport& member) {
+    const auto found = member.directory.settings.find("directory");
+    return found != member.directory.settings.end() && found->second == "none";
+  };
+  // A node without a directory has no members. It belongs to a cluster only if that lists it.
+  const bool is_outside = !told.members.empty() && is_plain(told.members.front()) &&
+                          !members.contains(told.members.front().member);
+  for (const ReportedMember& member : report.members) members.insert(member.name);
   std::map<std::string, internal::ComparedSettings> settings;
   for (const MemberReport& member : told.members) {
+    if (is_outside && !is_plain(member)) continue;
     if (members.contains(member.member) || &member == &told.members.front())
       settings[member.member] = member.directory.settings;
   }

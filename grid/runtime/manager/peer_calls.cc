@@ -406,7 +406,10 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   const auto next = [=](absl::StatusOr<std::shared_ptr<Link>> to) {
     moves_on(to.status()) ? WaitForAny(group, call, until, *end, run) : run(std::move(to));
   };
-  const auto number = Wait(call, until, next, /*awaits_first_dial=*/!group.empty());
+  // Don't await a dial that only the peer can make, because nothing reports its failure.
+  const auto number = group.empty() || dials_ || is_self() || MayDialInReverse()
+                          ? Wait(call, until, next, /*awaits_first_dial=*/!group.empty())
+                          : absl::UnavailableError("the peer dials");
   if (number.ok()) {
     WithdrawAfterWait(*end, *number);
   } else if (moves_on(number.status())) {

@@ -52,9 +52,10 @@ class ActorMistakesTest : public ::testing::Test {
     simulation_.RunUntil([&] { return result.done(); }, Duration::max());
     return std::move(result.value());
   }
-  void Start(const ActorFactory& factory, int node = 1, const char* name = kName) {
+  void Start(const ActorFactory& factory, int node = 1, const char* name = kName,
+             const ActorOptions& options = {}) {
     ASSERT_TRUE(Await<absl::StatusOr<ActorHandle>>([&](auto done) {
-                  simulation_.actors(node).Start(*Name::Parse(name), factory, {}, done);
+                  simulation_.actors(node).Start(*Name::Parse(name), factory, options, done);
                 }).ok());
   }
   ActorFactory With(const std::function<void(OpenActor&, ActorContext&)>& set_up) {
@@ -113,6 +114,26 @@ TEST_F(ActorMistakesTest, ALongWaitWithoutAQueue_AndAQueueWithoutALongWait_AreNo
     simulation_.actors(0).To(kName).Send(kNote, 8, [](const absl::Status&) {});
   simulation_.RunFor(seconds(60));
   EXPECT_EQ(Warnings("has awaited"), 0u);
+}
+
+TEST_F(ActorMistakesTest, AConcurrentActorIsNamedOnceAllItsLanesAwait) {
+  Start(With([](OpenActor& actor, ActorContext&) {
+          actor.On(kNote, [](int, ActorContext&) -> asio::awaitable<absl::Status> {
+            co_return co_await grid::Sleep(seconds(50));
+          });
+        }),
+        1, kName, {.concurrency = 2});
+  const auto send = [&] {
+    simulation_.actors(0).To(kName).Send(kNote, 1, [](const absl::Status&) {});
+  };
+  send();
+  simulation_.RunFor(seconds(15));
+  send();
+  send();
+  simulation_.RunFor(seconds(9));
+  EXPECT_EQ(Warnings("has awaited"), 0u);
+  simulation_.RunFor(seconds(60));
+  EXPECT_EQ(Warnings("has awaited"), 1u);
 }
 
 TEST_F(ActorMistakesTest, FailuresOfDetachedMessagesAreLoggedAtALimitedRate) {

@@ -627,5 +627,37 @@ TEST(RollingRestart, NewClientsBeginAtDifferentServers) {
     EXPECT_GE(std::ranges::count(jobs, server, &Work::server), 4) << server;
 }
 
+// Opens streams from node 0 to a group of the others, before any connection. Node 1 stays down.
+int CountStreamsThatReachNode2(bool dials_node1, int streams) {
+  constexpr StreamHandler<std::string, int, int> kUpload{HandlerId{23}};
+  testing::ClusterOptions options{.nodes = 3, .names = testing::NamesForDialDirection(dials_node1)};
+  options.names.emplace_back("http://third:9000");
+  int arrived = 0;
+  const auto upload = [&](const std::string&, auto&,
+                          RequestContext&) -> asio::awaitable<absl::Status> {
+    ++arrived;
+    co_return absl::OkStatus();
+  };
+  options.setup = [&](int, Manager& manager) {
+    EXPECT_TRUE(kUpload.Register(manager, upload).ok());
+  };
+  testing::Cluster cluster(options);
+  EXPECT_TRUE(cluster.Start(0).ok());
+  const PeerGroup group =
+      PeerGroup::Of(cluster.manager(0), {cluster.name(1), cluster.name(2)}).value();
+  std::vector<decltype(kUpload)::CallerStream> open;
+  for (int i = 0; i < streams; ++i) {
+    auto stream = kUpload.Open(group.Any(), "text", {.wait_for_ready = true});
+    if (stream.ok()) open.push_back(*std::move(stream));
+  }
+  EXPECT_TRUE(cluster.Start(2).ok());
+  cluster.RunFor(seconds(15));
+  return arrived;
+}
+
+TEST(GroupStreams, PassOverAMeshPeerThatIsDown_WhicheverEndDials) {
+  for (const bool dials : {false, true}) EXPECT_EQ(CountStreamsThatReachNode2(dials, 4), 4);
+}
+
 }  // namespace
 }  // namespace grid::rolling_restart_test

@@ -59,6 +59,16 @@ TEST(ClusterStatusTest, NamesSettingsThatDiffer_ButNotThoseThatAreMissingOrOfAnO
               HasSubstr("state folder /state (1 at http://a:1, 2 at http://c:1)"));
 }
 
+TEST(ClusterStatusTest, ANodeWithoutADirectoryDiffersOnlyFromAClusterThatListsIt) {
+  internal::MemberReports told = Told();
+  const std::vector<std::string> usual = ProblemsOf(Report(), told);
+  told.members[0].directory.settings = {{"directory", "none"}};
+  told.members[2].directory.settings = {{"directory", "hosted"}};
+  EXPECT_EQ(ProblemsOf(Report(), told), usual);
+  told.members[2].directory.absent = {"http://a:1"};
+  EXPECT_THAT(ProblemsOf(Report(), told)[0], HasSubstr("members differ in their directory"));
+}
+
 TEST(ClusterStatusTest, ShowsTheLeaderAndTheVoters_AndWhatBlocksOrBlindsAMember) {
   internal::MemberReports told = Told();
   told.members[0].directory = {.leader = "http://c:1", .voters = {"http://a:1", "http://c:1"}};

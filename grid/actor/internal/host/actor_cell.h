@@ -196,7 +196,7 @@ class ActorCell final : public ResidentBox {
   std::atomic<TimePoint> deadline_{Letter::kNoDeadline};
   std::unique_ptr<std::multiset<TimePoint>> more_deadlines_ ABSL_GUARDED_BY(mutex_);
 
-  // The start of the latest coroutine, unless one has ended since.
+  // When a coroutine took the last free lane, unless one has ended since.
   std::atomic<TimePoint> awaits_since_{TimePoint::max()};
   std::atomic<bool> was_stuck_{false}, stopped_itself_{false};
   std::atomic<bool> started_with_hook_{false}, retiring_{false};

@@ -293,7 +293,8 @@ bool ActorCell::RunDueTimer(TimePoint now) {
   Count(runtime_->counters[&ActorStats::timers_run]);
   if (due->function.coroutine != nullptr) {
     if (lanes_.empty() && waiting() == 0) begun_through_ = now;
-    awaits_since_.store(now, std::memory_order_relaxed);
+    if (std::ssize(lanes_) + 1 >= options_.concurrency)
+      awaits_since_.store(now, std::memory_order_relaxed);
     StartLane(RunTimerCoroutine(*std::move(due)));
     return true;
   }
@@ -373,7 +374,8 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
     const TimePoint begun = used_;
     const bool acknowledged = current->acknowledge != Acknowledgement::kProcessed;
     const TimePoint deadline = BeginCall(*current);
-    awaits_since_.store(begun, std::memory_order_relaxed);
+    if (std::ssize(lanes_) >= options_.concurrency)
+      awaits_since_.store(begun, std::memory_order_relaxed);
     std::exception_ptr exception;
     {
       ActorContext context(*this, &*current);
