@@ -184,7 +184,13 @@ class ModelRun : public Fleet {
         absl::StrCat("a line of node ", line.node, " to ", line.topic, " at ", line.begun));
     EXPECT_TRUE(line.status.ok() || (IsDenied(line) && absl::IsPermissionDenied(line.status)))
         << line.status;
-    EXPECT_LT(line.took, seconds(4) + 40 * round_trip_);
+    // Denied lines are rejected one after another, each after the policy's three attempts and two pauses.
+    const auto ahead = std::ranges::count_if(lines, [&](const Line& other) {
+      return IsDenied(line) && IsDenied(other) && other.begun < line.begun &&
+             line.begun < other.completed;
+    });
+    EXPECT_LT(line.took,
+              seconds(4) + 40 * round_trip_ + ahead * (milliseconds(180) + 3 * round_trip_));
   }
 
   void Check(const Listener& listener) {
