@@ -9,8 +9,8 @@ import shutil
 import subprocess
 from collections.abc import Callable, Collection
 
-COMMIT = "bf06cda8"
-VERSION = "0.7.0"
+COMMIT = "deb8606f"
+VERSION = "0.8.0"
 
 
 def programs_folder(folder: pathlib.Path) -> pathlib.Path:
