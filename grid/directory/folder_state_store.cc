@@ -12,28 +12,23 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/strand.hpp>
 #include <cerrno>
 #include <filesystem>
 #include <future>
-#include <map>
-#include <mutex>
 #include <random>
 #include <system_error>
-#include <thread>
 #include <utility>
 #include <vector>
 
 #include "absl/hash/hash.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "grid/base/read_file.h"
+#include "grid/directory/internal/state_folders.h"
 #include "grid/directory/internal/state_record.h"
 #include "grid/directory/state_store.h"
-#include "handlers/internal/resources.h"
 
 namespace grid {
 namespace {
@@ -45,9 +40,6 @@ using internal::StateRecord;
 constexpr char kState[] = "!state";
 constexpr char kDrafts[] = "!drafts";
 constexpr char kOldDraft[] = "!new";  // of release 0ec00e1
-constexpr char kFolderId[] = "!id";   // in the top folder
-// These bound the ids that a member sends to the others.
-constexpr size_t kMaxFolderIds = 8, kMaxFolderPathBytes = 255;
 
 absl::Status SystemError(const char* what, const fs::path& file, int error) {
   return absl::UnavailableError(absl::StrCat("can't ", what, " ", file.string(), ": ",
@@ -168,65 +160,15 @@ uint64_t MaxBytesWaitingForDisk() {
   return static_cast<uint64_t>(std::max(memory, int64_t{4} << 30));
 }
 
-// Returns the folder's random id. Empty if it has none and is read-only.
-std::string ReadOrMakeFolderId(const fs::path& folder) {
-  const fs::path path = folder / kFolderId;
-  if (access(path.c_str(), F_OK) != 0) {
-    std::random_device random;
-    const std::string id =
-        absl::StrCat(absl::Hex(uint64_t{random()} << 32 | random(), absl::kZeroPad16));
-    const fs::path draft = folder / absl::StrCat(kFolderId, ".", id);
-    const File file(draft, O_WRONLY | O_CREAT | O_EXCL);
-    // Use link, which replaces no file, so that members that start at once read the same id.
-    std::error_code ignored;
-    if (file.ok() && write(file.number(), id.data(), id.size()) == std::ssize(id) &&
-        fsync(file.number()) == 0)
-      fs::create_hard_link(draft, path, ignored);
-    unlink(draft.c_str());
-  }
-  return internal::ReadFile(path, /*limit=*/64).value_or("");
-}
-
-// The threads that wait for the disk of one folder.
-struct DiskThreads {
-  ~DiskThreads() {
-    work.reset();
-    for (std::thread& thread : threads) thread.join();
-  }
-  // The constructor of asio::thread_pool would hang if the system refused one of its threads.
-  absl::Status Start() {
-    return internal::CreateThreads([this] {
-      while (threads.size() < 4)
-        threads.push_back(internal::NamedThread("grid-state", [this] { io.run(); }));
-    });
-  }
-
-  asio::io_context io;
-  asio::executor_work_guard<asio::io_context::executor_type> work{io.get_executor()};
-  std::vector<std::thread> threads;
-};
-
-// The folders of this process, by NormalFolderPath.
-struct OpenedFolders {
-  static OpenedFolders& OfProcess() {
-    static auto* const folders = new OpenedFolders();
-    return *folders;
-  }
-
-  std::mutex mutex;
-  // Also by process id, because a forked child has none of these threads.
-  std::map<std::pair<pid_t, std::string>, std::weak_ptr<DiskThreads>> threads;
-  std::map<std::string, std::string> ids;
-};
-
 class FolderStateStore final : public internal::RecordStore {
  public:
-  FolderStateStore(fs::path folder, std::shared_ptr<DiskThreads> threads)
+  FolderStateStore(fs::path folder, std::shared_ptr<asio::io_context> threads)
       : RecordStore(MaxBytesWaitingForDisk()),
         folder_(std::move(folder)),
         threads_(std::move(threads)) {
-    for (int i = 0; i < 256; ++i) strands_.push_back(asio::make_strand(threads_->io));
+    for (int i = 0; i < 256; ++i) strands_.push_back(asio::make_strand(*threads_));
   }
+  // Waits for this store's changes, because other stores may keep the threads running.
   ~FolderStateStore() override {
     in_use_.reset();
     unused_.wait();
@@ -271,9 +213,9 @@ class FolderStateStore final : public internal::RecordStore {
   }
 
   const fs::path folder_;
-  const std::shared_ptr<DiskThreads> threads_;
+  const std::shared_ptr<asio::io_context> threads_;
   std::vector<Strand> strands_;
-  // Each unfinished change has a share. The promise's destruction makes `unused_` ready.
+  // Each unfinished change holds a copy. The last copy destroys the promise, which makes `unused_` ready.
   std::shared_ptr<std::promise<void>> in_use_ = std::make_shared<std::promise<void>>();
   const std::future<void> unused_ = in_use_->get_future();
 };
@@ -284,34 +226,9 @@ absl::StatusOr<std::shared_ptr<StateStore>> MakeFolderStateStore(const std::stri
   std::error_code error;
   fs::create_directories(folder, error);
   if (error) return SystemError("make", folder, error.value());
-  const std::string path = internal::NormalFolderPath(folder);
-  OpenedFolders& opened = OpenedFolders::OfProcess();
-  std::unique_lock lock(opened.mutex);
-  std::erase_if(opened.threads, [](const auto& entry) { return entry.second.expired(); });
-  std::weak_ptr<DiskThreads>& known = opened.threads[{getpid(), path}];
-  std::shared_ptr<DiskThreads> threads = known.lock();
-  if (threads == nullptr) {
-    threads = std::make_shared<DiskThreads>();
-    if (absl::Status started = threads->Start(); !started.ok()) return started;
-    known = threads;
-    lock.unlock();  // reports must not wait for the disk
-    const std::string id = ReadOrMakeFolderId(path);
-    lock.lock();
-    const bool fits = opened.ids.size() < kMaxFolderIds || opened.ids.contains(path);
-    if (fits && !id.empty() && path.size() <= kMaxFolderPathBytes) opened.ids[path] = id;
-  }
-  return std::make_shared<FolderStateStore>(folder, std::move(threads));
-}
-
-std::string internal::NormalFolderPath(const std::string& folder) {
-  std::error_code ignored;
-  return (fs::absolute(folder, ignored) / "").lexically_normal().parent_path();
-}
-
-std::map<std::string, std::string> internal::StateFolderIds() {
-  OpenedFolders& opened = OpenedFolders::OfProcess();
-  const std::lock_guard lock(opened.mutex);
-  return opened.ids;
+  absl::StatusOr<std::shared_ptr<asio::io_context>> threads = internal::OpenStateFolder(folder);
+  if (!threads.ok()) return threads.status();
+  return std::make_shared<FolderStateStore>(folder, *std::move(threads));
 }
 
 }  // namespace grid

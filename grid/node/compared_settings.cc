@@ -8,7 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "grid/base/text_cursor.h"
 #include "grid/directory/etcd_directory.h"
-#include "grid/directory/internal/state_record.h"
+#include "grid/directory/internal/state_folders.h"
 #include "grid/node/directory_choice.h"
 #include "grid/runtime/manager/manager_core.h"
 

@@ -8,7 +8,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -73,11 +72,6 @@ class RecordStore : public StateStore {
   const std::shared_ptr<std::atomic<uint64_t>> waiting_bytes_ =
       std::make_shared<std::atomic<uint64_t>>(0);
 };
-
-// The absolute path without dots and a final slash. Symbolic links stay, because they differ by machine.
-std::string NormalFolderPath(const std::string& folder);
-// The ids of the first folders that this process has opened as stores, by that path. It reads no file.
-std::map<std::string, std::string> StateFolderIds();
 
 }  // namespace grid::internal
 

@@ -1,0 +1,25 @@
+// The state folders that this process has opened. Each has a random id, which members compare, and
+// threads that all its stores share.
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_STATE_FOLDERS_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_STATE_FOLDERS_H_
+
+#include <boost/asio/io_context.hpp>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "absl/status/statusor.h"
+
+namespace grid::internal {
+
+// Notes the folder's id, and returns the context of the threads that wait for its disk. The last
+// owner joins them.
+absl::StatusOr<std::shared_ptr<boost::asio::io_context>> OpenStateFolder(const std::string& folder);
+// The absolute path without dots and a final slash. Symbolic links stay, because they differ by machine.
+std::string NormalFolderPath(const std::string& folder);
+// The ids of the first folders that were opened, by that path. It reads no file.
+std::map<std::string, std::string> StateFolderIds();
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_STATE_FOLDERS_H_
