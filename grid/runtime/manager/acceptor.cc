@@ -17,7 +17,8 @@
 namespace grid::internal {
 namespace {
 
-// Debian and Ubuntu often map a machine's own name to 127.0.1.1.
+// Warns if the listener has bound the host's own name, which the caller found to be a loopback address.
+// Debian and Ubuntu often map that name to 127.0.1.1.
 void WarnOfLoopbackName(ManagerContext& context, const std::string& bound) {
   const absl::StatusOr<HostUrl> own = ParseHostUrl(context.options.local);
   if (ListenAddressOf(context.options.local).value_or("") != bound || IsIpAddress(own->host))

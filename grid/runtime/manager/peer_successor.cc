@@ -22,7 +22,7 @@ constexpr size_t kMaxRetiredLinks = 16;
 
 // --- Sharing ---
 
-// The process keeps only one connection for each client, so a second one would evict the first.
+// Shares instead of dialing again, because the server would evict the client's first connection.
 bool Peer::ShareConnection(const std::optional<InstanceId>& instance) {
   if (kind_ != Kind::kMember || !context_.options.client) return false;
   const Activity activity = core_->activity();
@@ -38,7 +38,7 @@ bool Peer::ShareConnection(const std::optional<InstanceId>& instance) {
     state_ = ConnectionState::kConnected;
     last_error_.clear();
     dial_error_ = absl::OkStatus();
-    // Under the lock, so that the event of a Shutdown on another thread follows this one.
+    // Report under the lock, so that the event of a Shutdown on another thread follows this one.
     Report(PeerEvent::Kind::kConnected, *link, absl::OkStatus(), activity);
     link->PostFunction([link, activity, waiting = TakeWaitersFor(*link)]() mutable {
       for (Waiter& waiter : waiting) waiter.ready(link);
@@ -76,7 +76,7 @@ void Peer::ReportDownTo(const Aliases& aliases, Link& link, const absl::Status& 
   for (const auto& weak : aliases) {
     const std::shared_ptr<Peer> alias = weak.lock();
     if (alias == nullptr) continue;
-    // On the home loop, so that ShareConnection has returned.
+    // Post to the alias's home loop, so that this follows a ShareConnection that is still running there.
     alias->home_.loop().Post(
         [alias, down = link.shared_from_this(), why, activity = link.activity()] {
           {
