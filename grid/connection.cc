@@ -85,7 +85,7 @@ absl::Status Connection::WaitConnectedBlocking(std::chrono::milliseconds timeout
 
 void Connection::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler handler) const {
   if (peer_ == nullptr) return handler.Post(EmptyHandle());
-  peer_->StartWaitConnected(timeout, std::move(handler));
+  peer_->StartWaitConnected(peer_->DeadlineIn(timeout), std::move(handler));
 }
 
 }  // namespace grid

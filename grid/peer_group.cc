@@ -84,38 +84,39 @@ absl::Status ResolveQuorumTargets(const internal::GroupRoute& group,
 // suffices once no first dial is in flight.
 class FirstConnection final : public std::enable_shared_from_this<FirstConnection> {
  public:
-  explicit FirstConnection(LoopRef home) : home_(std::move(home)) {}
+  FirstConnection(const internal::ManagerContext& context, std::chrono::milliseconds timeout)
+      : home_{context.loops, 0},
+        deadline_(internal::DeadlineAfter(context.clock->Now(), timeout)) {}
 
-  void Start(const std::vector<ChosenPeer>& peers, std::chrono::milliseconds timeout,
-             WriteHandler completion) {
+  void Start(const std::vector<ChosenPeer>& peers, WriteHandler completion) {
     OnCancellation(completion.cancellation_slot(),
                    internal::IfAlive(this, &FirstConnection::Cancel));
     std::lock_guard lock(mutex_);
     completion_ = std::move(completion);
     waiting_ = untried_ = peers.size();
     if (peers.empty()) return End(internal::EmptyGroupError());
-    for (const ChosenPeer& to : peers) {
-      for (const bool first_dial : {false, true}) {
-        const auto done = [self = shared_from_this(), peer = to.peer,
-                           first_dial](const absl::Status& status) {
-          self->OnWaited(*peer, status, first_dial);
-        };
-        to.peer->StartWaitConnected(
-            timeout,
-            WriteHandler(asio::bind_cancellation_slot(signals_.emplace_back().slot(), done)),
-            first_dial);
-      }
-    }
+    for (const ChosenPeer& to : peers) Wait(to.peer, /*first_dial=*/true);
   }
 
  private:
-  void OnWaited(const internal::Peer& peer, const absl::Status& status, bool first_dial) {
-    const bool suffices = status.ok() && !peer.drains();
+  void Wait(const std::shared_ptr<internal::Peer>& peer, bool first_dial) {
+    const auto done = [self = shared_from_this(), peer, first_dial](const absl::Status& status) {
+      self->OnWaited(peer, status, first_dial);
+    };
+    peer->StartWaitConnected(
+        deadline_, WriteHandler(asio::bind_cancellation_slot(signals_.emplace_back().slot(), done)),
+        first_dial);
+  }
+  void OnWaited(const std::shared_ptr<internal::Peer>& peer, const absl::Status& status,
+                bool first_dial) {
+    const bool suffices = status.ok() && !peer->drains();
     std::lock_guard lock(mutex_);
-    --(first_dial ? untried_ : waiting_);
+    untried_ -= first_dial;
     connected_ = connected_ || status.ok();
     if (suffices || (connected_ && untried_ == 0)) return End(absl::OkStatus());
-    if (!connected_ && waiting_ == 0) End(internal::GroupError(status, peer));
+    if (status.ok() || !completion_) return;
+    if (first_dial) return Wait(peer, /*first_dial=*/false);
+    if (--waiting_ == 0) End(internal::GroupError(status, *peer));
   }
   void Cancel() {
     std::lock_guard lock(mutex_);
@@ -129,6 +130,7 @@ class FirstConnection final : public std::enable_shared_from_this<FirstConnectio
   }
 
   const LoopRef home_;
+  const TimePoint deadline_;
   std::mutex mutex_;  // guards all below
   WriteHandler completion_;
   size_t waiting_ = 0, untried_ = 0;
@@ -268,8 +270,8 @@ absl::Status PeerGroup::CheckMayBlock(internal::QuorumRequests& requests,
 
 void PeerGroup::StartWaitConnected(std::chrono::milliseconds timeout,
                                    WriteHandler completion) const {
-  std::make_shared<FirstConnection>(LoopRef{to_.set->core()->context().loops, 0})
-      ->Start(to_.set->All(nullptr, to_.view.get()), timeout, std::move(completion));
+  std::make_shared<FirstConnection>(to_.set->core()->context(), timeout)
+      ->Start(to_.set->All(nullptr, to_.view.get()), std::move(completion));
 }
 
 PeerGroup PeerGroup::Subroute(std::string_view path) const {

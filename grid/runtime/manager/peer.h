@@ -209,9 +209,11 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   absl::StatusOr<Stream> OpenStream(HandlerId handler, const SubrouteId* subroute,
                                     BytesView initial, const StreamOptions& options,
                                     const OutcomeReport& report = {}, const PeerList& group = {});
+  TimePoint DeadlineIn(std::chrono::milliseconds timeout) const {
+    return DeadlineAfter(context_.clock->Now(), timeout);
+  }
   // With `first_dial`, it fails instead of waiting for any later dial.
-  void StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler handler,
-                          bool first_dial = false);
+  void StartWaitConnected(TimePoint until, WriteHandler handler, bool first_dial = false);
 
   // The manager's client interceptors; null if it has none.
   const InterceptorChain* interceptors() const { return interceptors_; }
@@ -343,6 +345,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // Returns the link if it leads to the node that `alias` looks for, and reports its end to `alias`.
   std::shared_ptr<Link> Lend(Peer& alias, const std::optional<InstanceId>& instance,
                              bool also_draining);
+  // Tells the names that shared `link` that it has ended, so that each dials for itself.
   static void ReportDownTo(const Aliases& aliases, Link& link, const absl::Status& why);
   // Returns the result of PeerEvents::Report.
   bool Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,

@@ -669,8 +669,7 @@ void Peer::ExpireWaiters() {
   wait_timer_->Set(next);
 }
 
-void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler handler,
-                              bool first_dial) {
+void Peer::StartWaitConnected(TimePoint until, WriteHandler handler, bool first_dial) {
   if (Inherited()) return CompleteLater(home_, handler.With(InheritedError()));
   {
     std::lock_guard lock(mutex_);
@@ -689,7 +688,6 @@ void Peer::StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler ha
     });
   }
   auto shared = std::make_shared<WriteHandler>(std::move(handler));
-  const TimePoint until = DeadlineAfter(context_.clock->Now(), timeout);
   const auto waiting = Wait(
       {.deadline = until}, until,
       [shared, home = home_](absl::StatusOr<std::shared_ptr<Link>> link) {

@@ -613,6 +613,18 @@ TEST_F(DrainingServer, AGroupIsConnectedIfOnlyADrainingServerIsReachable) {
   EXPECT_TRUE(connected.value().ok());
 }
 
+TEST_F(DrainingServer, EachWaitOfANewGroupTakesOnePlaceOfMaxWaiting) {
+  Make({.has_group = true});
+  service_->Start(3);
+  size_t connected = 0;
+  for (size_t i = 0; i < Limits().max_waiting; ++i) {
+    service_->client(3).group->WaitConnected(
+        seconds(1), [&connected](const absl::Status& status) { connected += status.ok(); });
+  }
+  cluster().RunFor(seconds(2));
+  EXPECT_EQ(connected, Limits().max_waiting);
+}
+
 TEST(RollingRestart, NewClientsBeginAtDifferentServers) {
   std::vector<Client> clients(30);
   for (Client& client : clients) client.has_group = true;
