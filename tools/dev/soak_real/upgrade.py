@@ -1,5 +1,6 @@
-"""tools/soak --upgrade: replaces the members of a released cluster one by one, under calls."""
+"""tools/soak --upgrade: replaces the members of a released cluster one by one, and back again, under calls."""
 
+import itertools
 import json
 import pathlib
 import subprocess
@@ -56,19 +57,21 @@ class Upgrade:
         before = self.epochs()
         caller = threading.Thread(target=self.load, daemon=True)
         caller.start()
-        for member in (self.members[index] for index in order):
+        for folder, index in itertools.product((self.programs, self.release), order):
+            member = self.members[index]
             # A voter of the release does not count for this long after its start.
             time.sleep(6)
             self.processes[member].terminate()
             self.processes[member].wait()
-            self.start(member, self.programs)
+            self.start(member, folder)
             self.epochs()
             # A name that was not re-registered has lost its lease token by then.
             time.sleep(11)
             after = self.epochs()
             lost = [name for name, held in before.items() if held[0] != member and after[name] != held]
             if lost:
-                raise Failure(f"the upgrade of {member} has cost other members {len(lost)} names")
+                step = "rollback" if folder == self.release else "upgrade"
+                raise Failure(f"the {step} of {member} has cost other members {len(lost)} names")
             before = after
         self.done.set()
         caller.join()
@@ -78,7 +81,8 @@ class Upgrade:
         # Calls through a member that is restarting fail, and so do those to its actors.
         if self.failed > self.calls / 2:
             raise Failure(f"{self.failed} of {self.calls} calls have failed")
-        print(f"upgraded in the order {order}: no name lost; {self.calls} calls, {self.failed} failed", flush=True)
+        print(f"upgraded and rolled back in the order {order}: no name lost; {self.calls} calls, {self.failed} failed",
+              flush=True)
 
 
 def run(release: pathlib.Path, programs: pathlib.Path, work: pathlib.Path) -> None:
