@@ -177,7 +177,21 @@ class SoakTest(unittest.TestCase):
 
     def test_a_miss_counts_only_if_it_repeats(self):
         self.assertEqual(self.soak([0, 1000], 5 * [1000]), 0)
-        self.assertEqual(self.soak([0, 0], []), 1)
+        self.assertEqual(self.soak([0, 0], main.CONTROL_RUNS * [1000]), 1)
+
+    def test_a_miss_does_not_count_if_the_release_has_it_too(self):
+        self.assertEqual(self.soak([0, 0], 5 * [1000] + [1000, 0]), 0)
+
+    def test_a_release_that_misses_another_class_excuses_nothing(self):
+        self.enterContext(mock.patch("references.RELEASES", ["only"]))
+        releases = 3 * [run(1000, 1000)] + main.CONTROL_RUNS * [run(1000, 0)]
+
+        def run_program(program, workload, seconds):
+            return run(0, 1000) if program.name == "tested" else releases.pop(0)
+
+        with mock.patch("testbed.run", run_program):
+            self.assertEqual(main.main(), 1)
+        self.assertEqual(releases, [])
 
     def test_one_lucky_run_of_a_release_is_outweighed(self):
         self.assertEqual(self.soak([0], [1000, 0, 0, 900, 900]), 0)

@@ -1,7 +1,8 @@
 """Runs generated workloads beside sick neighbours on real TCP, and compares the library with earlier releases.
 
 A healthy class of calls that succeeds with the best release must succeed with the library, and must not be much slower.
-A workload with a miss runs again alone at the end, and the miss counts only if it repeats.
+A workload with a miss runs again alone at the end, and the miss counts only if it repeats, and if that release
+never has it under the same conditions.
 """
 
 import argparse
@@ -16,7 +17,7 @@ from typing import NamedTuple
 import rule
 import testbed
 from fixed_workloads import FIXED
-from neighbours import add_neighbours
+from neighbours import add_neighbours, for_releases
 from programs import PROGRAM, build_checkout, build_commit, resolve
 from references import RELEASES, Store, time_limit
 from run_results import Results
@@ -24,6 +25,9 @@ from workloads import Workload, draw
 
 # The releases have less time, so that a class which only just finishes is not judged.
 EXTRA_SECONDS = 3
+# Which packets TCP loses decides some classes, with every release. Such a class misses twice and then passes so many
+# runs of the release in less than 1 % of the soaks.
+CONTROL_RUNS = 8
 
 
 class Verdict(NamedTuple):
@@ -31,9 +35,14 @@ class Verdict(NamedTuple):
     references: rule.References
     runs: list[Results]  # of the tested library
     crash: str = ""
+    unsteady: frozenset[int] = frozenset()  # classes that the best release has missed too
+
+    def missed(self) -> dict[int, rule.Miss]:
+        return {number: miss for number, miss in rule.misses(self.references, self.runs).items()
+                if number not in self.unsteady}
 
     def misses(self) -> int:
-        return 1 if self.crash else len(rule.misses(self.references, self.runs))
+        return 1 if self.crash else len(self.missed())
 
     def head(self) -> str:
         return f"{self.workload}; {len(rule.judged(self.references))} of {len(self.workload.classes)} classes judged"
@@ -41,7 +50,7 @@ class Verdict(NamedTuple):
     def details(self) -> list[str]:
         if self.crash:
             return [f"  MISS {self.crash}"]
-        lines, misses = [], rule.misses(self.references, self.runs)
+        lines, misses = [], self.missed()
         for number, calls in enumerate(self.workload.classes):
             if miss := misses.get(number):
                 lines += [f"  MISS ({miss.reason}) {calls}",
@@ -61,16 +70,30 @@ def judge(program: pathlib.Path, workload: Workload, store: Store, earlier: list
     return Verdict(workload, store.references(workload, runs), runs)
 
 
+def run_controls(verdict: Verdict, store: Store) -> Verdict:
+    """Applies the rule to new runs of the best release, because its stored runs may have been lucky."""
+    release, workload = rule.best_release(verdict.references), for_releases(verdict.workload)
+    for _ in range(CONTROL_RUNS):
+        if verdict.crash or not verdict.misses():
+            break
+        control = store.run(release, workload, time_limit(workload) + EXTRA_SECONDS)
+        verdict = verdict._replace(unsteady=verdict.unsteady.union(rule.misses(verdict.references, [control])))
+    return verdict
+
+
 def repeat_alone(program: pathlib.Path, suspects: list[Verdict], store: Store, selection: list[str]) -> list[int]:
     """Prints the workloads that miss again, and returns their numbers of misses. A crash need not repeat."""
     misses = []
     for suspect in suspects:
         verdict = suspect if suspect.crash else judge(program, suspect.workload, store, suspect.runs)
+        verdict = run_controls(verdict, store)
         seed = str(verdict.workload.seed)
         if verdict.misses():
             misses.append(verdict.misses())
             print(verdict.head(), *verdict.details(), sep="\n")
             print("  to repeat it: tools/soak --network 1 --seed", shlex.join([seed, *selection]), flush=True)
+        elif verdict.unsteady:
+            print(f"seed {seed}: the release {rule.best_release(verdict.references)} has the same miss", flush=True)
         else:
             print(f"seed {seed}: the miss did not repeat alone", flush=True)
     return misses

@@ -39,14 +39,19 @@ class Store:
         digest = hashlib.sha256(repr(inputs).encode() + self._sources)
         return ROOT / "build/soak-network" / f"{workload.seed}-{release}-{digest.hexdigest()[:12]}.jsonl"
 
+    def run(self, release: str, workload: Workload, seconds: float) -> Results:
+        """Makes a new run, and does not store it."""
+        program = self._work / release
+        with self._building:
+            if not program.exists():
+                build_commit(release, program)
+        return testbed.run(program, workload, seconds)
+
     def runs(self, release: str, workload: Workload, at_least: int = 1) -> list[Results]:
-        file, program = self._file(release, workload), self._work / release
+        file = self._file(release, workload)
         stored = file.read_text().splitlines() if file.exists() else []
         while len(stored) < at_least:
-            with self._building:
-                if not program.exists():
-                    build_commit(release, program)
-            stored.append(json.dumps(testbed.run(program, workload, time_limit(workload)), default=dataclasses.asdict))
+            stored.append(json.dumps(self.run(release, workload, time_limit(workload)), default=dataclasses.asdict))
             file.parent.mkdir(parents=True, exist_ok=True)
             partial = file.with_suffix(f".{os.getpid()}")
             partial.write_text("\n".join(stored))
