@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <boost/asio/signal_set.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <csignal>
@@ -63,6 +64,9 @@ TEST(Serve, ServesUntilASignal_AndLetsWhatRunsFinish) {
 absl::Status ServeUntilSignalled(const std::function<absl::Status()>& serve,
                                  const std::function<void()>& meanwhile) {
   std::signal(SIGTERM, SIG_DFL);
+  // Open Asio's signal pipe on this thread, because ThreadSanitizer sees no order through sigaction.
+  asio::io_context io;
+  const asio::signal_set opens_pipe(io);
   auto served = std::async(std::launch::async, serve);
   EXPECT_TRUE(WaitUntil([] {
     struct sigaction action = {};

@@ -64,6 +64,8 @@ TEST_F(ShellTest, OnATerminal_CompletesRemembersAndSurvivesCtrlC) {
     ASSERT_TRUE(types("help call\n", prompt));
     EXPECT_THAT(terminal.shown(), HasSubstr("--payload-file"));
     ASSERT_TRUE(types("half a line", "half a line"));
+    // Wait for the editor's next read, because libedit notices only a signal that interrupts it.
+    ASSERT_TRUE(WaitUntil([&] { return terminal.Sleeps(); }));
     ASSERT_TRUE(types("\x03", prompt));
     ASSERT_TRUE(types("watch sys/member\n", "sys/member/"));
     terminal.Press("\x03");

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include <chrono>
+#include <fstream>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -65,6 +66,12 @@ class Terminal {
   bool Echoes() const {
     termios now{};
     return tcgetattr(fd_, &now) == 0 && (now.c_lflag & ECHO) != 0;
+  }
+  // Whether the program's main thread is blocked, as in a read.
+  bool Sleeps() const {
+    std::string stat;
+    std::getline(std::ifstream("/proc/" + std::to_string(pid_) + "/stat"), stat);
+    return stat.find(") S ") != std::string::npos;
   }
 
  private:
