@@ -211,7 +211,8 @@ asio::awaitable<Page> Console::Names() {
     co_return none;
   }
   if (const absl::Status ready = node->Ready(); !ready.ok()) {
-    Page later{.status = 503, .body = absl::StrCat("not ready: ", ready.message(), "\n")};
+    Page later{.status = 503,
+               .body = "not ready: " + WithoutPeersError(std::string(ready.message())) + "\n"};
     co_return later;
   }
   if (resolving_ == kMaxResolving) {

@@ -117,6 +117,14 @@ bool WasRefused(const internal::ReportedLink& link) {
   return link.refused.value_or(IsRefusalByText(link.error));
 }
 
+std::string KindOfRefusal(std::string_view error) {
+  const auto has = [&](const char* word) { return error.find(word) != std::string_view::npos; };
+  return absl::StrCat(has("token")                       ? "the auth token is refused"
+                      : has("TLS") || has("certificate") ? "TLS fails, or a certificate is refused"
+                                                         : "the connection is refused",
+                      "; gridctl status has the details");
+}
+
 // The advice for a member that is down or absent. `start`: "start" or "restart".
 std::string AdviceOnMissing(const MemberReports& told, const std::string& member,
                             const char* start) {
@@ -410,19 +418,22 @@ ClusterReport MembersThatReport(const MemberReports& told) {
   return report;
 }
 
+std::string WithoutPeersError(const std::string& problem) {
+  const size_t colon = problem.find(": ", problem.find(" does not tell its "));
+  if (colon == std::string::npos) return problem;
+  return problem.substr(0, colon + 2) + KindOfRefusal(problem.substr(colon));
+}
+
 MemberReports ForPublicPage(MemberReports told) {
   const auto cut_details = [](std::string& error) { error = error.substr(0, error.find(": ")); };
   for (MemberReport& member : told.members) {
     cut_details(member.error);
     cut_details(member.directory.etcd_problem);
+    member.directory.problem = WithoutPeersError(member.directory.problem);
     for (std::string& error : member.directory.discovery) cut_details(error);
     for (internal::ReportedLink& link : member.links) {
       link.refused = WasRefused(link);
-      const auto has = [&](const char* word) { return absl::StrContains(link.error, word); };
-      link.error = has("token")                       ? "the auth token is refused"
-                   : has("TLS") || has("certificate") ? "TLS fails, or a certificate is refused"
-                                                      : "the connection is refused";
-      link.error += "; gridctl status has the details";
+      link.error = KindOfRefusal(link.error);
     }
   }
   told.is_public = true;

@@ -25,6 +25,8 @@ internal::ClusterReport MembersThatReport(const internal::MemberReports& told);
 
 // For a page that needs no token: replaces the errors of dials and of etcd by their kinds.
 internal::MemberReports ForPublicPage(internal::MemberReports told);
+// The same for the reason why a node is not ready. If it quotes a peer's error, only the kind remains.
+std::string WithoutPeersError(const std::string& problem);
 
 // One sentence each; none: all is well.
 std::vector<std::string> ProblemsOf(const internal::ClusterReport& report,

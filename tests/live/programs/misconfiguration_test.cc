@@ -87,8 +87,10 @@ TEST_F(MisconfigurationTest, ARefusedTokenIsInTheStatus_AndItsKindInTheConsole) 
   Start(1, {"--token-file", dir_.File("other")});
   EXPECT_TRUE(StatusHas("HTTP 403: wrong token"));
   EXPECT_THAT(Status().out, Not(HasSubstr("start it")));
-  EXPECT_TRUE(PageHas("/cluster.json", "the auth token is refused"));
-  EXPECT_THAT(Page("/cluster.json"), Not(HasSubstr("403")));
+  for (const char* path : {"/cluster.json", "/readyz"}) {
+    EXPECT_TRUE(PageHas(path, "does not tell its voters: the auth token is refused"));
+    EXPECT_THAT(Page(path), Not(HasSubstr("HTTP 403")));
+  }
 }
 
 TEST_F(MisconfigurationTest, EtcdsErrorIsInTheStatus_AndItsKindInReadyz_UntilItIsBack) {
