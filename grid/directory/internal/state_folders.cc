@@ -18,10 +18,11 @@
 namespace grid::internal {
 namespace {
 
-// These bound the ids that a member sends to the others.
+// Limit the number and the paths of the kept ids, because a member sends them to all others.
 constexpr size_t kMaxFolderIds = 8, kMaxFolderPathBytes = 255;
 
-// Returns the id in the folder's file !id. Empty if it has none and is read-only.
+// Returns the id in the folder's file !id, and creates that file if it is missing. The id is empty if
+// that fails, as in a read-only folder.
 std::string ReadOrMakeFolderId(const std::string& folder) {
   const std::string path = folder + "/!id";
   if (access(path.c_str(), F_OK) != 0) {
@@ -57,7 +58,7 @@ struct DiskThreads {
   std::vector<std::thread> threads;
 };
 
-// Both maps have NormalFolderPath in their keys.
+// Finds a folder by NormalFolderPath, so that two spellings of its path share one entry.
 struct OpenedFolders {
   static OpenedFolders& OfProcess() {
     static auto* const folders = new OpenedFolders();

@@ -25,8 +25,8 @@ from workloads import Workload, draw
 
 # The releases have less time, so that a class which only just finishes is not judged.
 EXTRA_SECONDS = 3
-# Which packets TCP loses decides some classes, with every release. Such a class misses twice and then passes so many
-# runs of the release in less than 1 % of the soaks.
+# Run the release this often before a miss counts, because random packet losses fail some classes with every release.
+# The chance that such a class fails both tested runs and none of these is below 1 %.
 CONTROL_RUNS = 8
 
 
