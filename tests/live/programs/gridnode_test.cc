@@ -343,8 +343,8 @@ TEST(Gridnode, TokenMustMatch) {
   const std::unique_ptr<Process> node =
       StartNode({"--local", names.node, "--peer", names.dialler, "--token-file", dir.File("good")});
   ASSERT_NE(node, nullptr);
-  const Arguments call = {kGridctl,      "call",     "78",       "--payload", "x", "--local",
-                          names.dialler, "--remote", names.node, "--timeout", "3s"};
+  const Arguments call = {kGridctl,  "call",        "78",       "--payload", "x",
+                          "--local", names.dialler, "--remote", names.node};
   const Result good = RunProgram(call + Arguments{"--token-file", dir.File("good")});
   EXPECT_EQ(good.status, 0) << good.err;
   EXPECT_EQ(good.out, "x\n");
@@ -437,8 +437,8 @@ TEST_F(TlsTest, TheBattery_InBothDirections_AndAsAClient) {
 TEST_F(TlsTest, UnknownAuthorityIsRefusedByName) {
   node_ = StartNode(Arguments{"--local", https_.node, "--peer", https_.dialler} + Tls());
   ASSERT_NE(node_, nullptr);
-  const Arguments call = {kGridctl,   "call",      "78",        "--local", https_.dialler,
-                          "--remote", https_.node, "--timeout", "3s"};
+  const Arguments call = {kGridctl,       "call",     "78",       "--local",
+                          https_.dialler, "--remote", https_.node};
   for (const Arguments& trust : std::vector<Arguments>{{"--tls-ca", dir_.File("other.pem")}, {}}) {
     const Result refused = RunProgram(call + trust);
     EXPECT_EQ(refused.status, 1);

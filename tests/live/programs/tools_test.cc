@@ -57,8 +57,8 @@ TEST_F(ToolsTest, Client_NeedsNoNameAndNoEntry) {
     EXPECT_EQ(echo.status, 0) << echo.err;
     EXPECT_EQ(echo.out, "hello\n");
   }
-  const Result member = RunProgram({kGridctl, "call", "78", "--member", "--local", names_.dialler,
-                                    "--remote", names_.other, "--timeout", "3s"});
+  const Result member = RunProgram(
+      {kGridctl, "call", "78", "--member", "--local", names_.dialler, "--remote", names_.other});
   EXPECT_EQ(member.status, 1);
   node->Signal(SIGTERM);
   EXPECT_EQ(node->Wait(kLimit), 0) << node->err();
