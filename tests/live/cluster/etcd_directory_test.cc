@@ -22,6 +22,12 @@ namespace {
 
 using Etcd = live::EtcdProcess;
 
+// Stops before it destroys the exchanges that are still pending, because the invariant of their timers
+// allows that only on the strand or after a stop.
+struct StoppedAtEnd : asio::io_context {
+  ~StoppedAtEnd() { stop(); }
+};
+
 bool RunIo(asio::io_context& io, absl::FunctionRef<bool()> predicate, Duration limit) {
   const TimePoint end = std::chrono::steady_clock::now() + limit;
   auto guard = asio::make_work_guard(io);
@@ -81,7 +87,7 @@ class EtcdWorld final : public World {
  private:
   const WorldOptions options_;
   Etcd etcd_;
-  asio::io_context io_;
+  StoppedAtEnd io_;
   std::unique_ptr<testing::TcpProxy> proxies_[kMembers];
   std::unique_ptr<Directory> directories_[kMembers];
 };
@@ -156,7 +162,7 @@ INSTANTIATE_TEST_SUITE_P(Etcd, EtcdDirectoryTest, ::testing::Values(&MakeEtcdWor
 // --- Security ---
 
 absl::Status ReadyStatus(EtcdOptions etcd) {
-  asio::io_context io;
+  StoppedAtEnd io;
   DirectoryOptions options;
   options.io = &io;
   options.member = "http://a:1";
@@ -188,7 +194,7 @@ TEST(EtcdSecurityTest, Tls_UnknownAuthorityIsAClearError) {
 TEST(EtcdSecurityTest, WrongPasswordIsAClearError_AndTheRightOneWorks) {
   Etcd etcd;
   ASSERT_TRUE(ReadyStatus({.endpoints = {etcd.url()}}).ok());
-  asio::io_context io;
+  StoppedAtEnd io;
   IoStrand::Of(io).DriveByThisThread();
   auto http = MakeHttpClient(io, RealClock(), {});
   ASSERT_TRUE(http.ok());
@@ -219,7 +225,7 @@ TEST(EtcdWatchTest, ASilentWatch_IsNoticedWithinTenSeconds_AndMovesToTheNextEndp
   Etcd etcd;
   testing::TcpProxy proxy({});
   proxy.Forward(etcd.port());
-  asio::io_context io;
+  StoppedAtEnd io;
   const auto watching =
       *MakeEtcdDirectory({.endpoints = {"http://" + proxy.address(), etcd.url()}},
                          {.io = &io, .member = "watcher", .client = true, .log = NullLog()});
@@ -257,7 +263,7 @@ TEST(EtcdWatchTest, ASilentWatch_IsNoticedWithinTenSeconds_AndMovesToTheNextEndp
 
 TEST(EtcdLimitsTest, AnswersThatAreTooLarge_AreNamedAndCounted_AndConnectionsAreUsedAgain) {
   Etcd etcd;
-  asio::io_context io;
+  StoppedAtEnd io;
   DirectoryOptions options;
   options.io = &io;
   options.member = "http://a:1";
@@ -304,7 +310,7 @@ TEST(EtcdSecurityTest, OptionsAreNamed) {
 
 TEST(EtcdSessionTest, ASuccessorWithoutProofGetsTheSession_OnceItsPredecessorHasYielded) {
   Etcd etcd;
-  asio::io_context io;
+  StoppedAtEnd io;
   std::vector<std::unique_ptr<Directory>> processes;
   std::vector<std::optional<absl::StatusOr<Registration>>> held(2);
   for (const uint64_t process : {1U, 2U}) {
