@@ -119,8 +119,8 @@ absl::Status DirectoryClient::Explain(const absl::Status& status) const {
   switch (status.code()) {
     case absl::StatusCode::kUnimplemented:
       hint =
-          "; ask another node, such as the member whose name sorts first, or, if the names are in "
-          "etcd, give --directory etcd://HOST:PORT instead";
+          "; ask another node, or, if the names are in etcd, give --directory etcd://HOST:PORT "
+          "instead of --remote";
       break;
     case absl::StatusCode::kUnauthenticated:
       hint = "; check --etcd-user, --etcd-password-file and --etcd-ca";
