@@ -52,7 +52,9 @@ class SingleReply {
   explicit operator bool() const { return call_ != nullptr; }
   // Responds; a second response has no effect. An error reaches the caller as that of a SingleFunction
   // does. Waits for callbacks of the RequestContext that run on other threads. The context is gone
-  // afterwards.
+  // afterwards. The operator is overloaded, so its address, as for std::bind, needs a cast:
+  //
+  //   static_cast<void (SingleReply::*)(absl::StatusOr<Buffer>)>(&SingleReply::operator())
   void operator()(absl::StatusOr<Buffer> result) {
     if (call_ != nullptr) std::exchange(call_, nullptr)->Reply(std::move(result));
   }

@@ -71,6 +71,9 @@ class Reply {
   // False if the sender expects no response, or the response has been sent.
   explicit operator bool() const { return static_cast<bool>(token_); }
   // Responds with `answer`, as if a handler had returned it. A second call has no effect.
+  // The operator is overloaded, so its address, as for std::bind, needs a cast:
+  //
+  //   static_cast<void (Reply<T>::*)(const absl::StatusOr<T>&)>(&Reply<T>::operator())
   void operator()(const absl::StatusOr<Resp>& answer) {
     internal::AnswerWith(token_, type_, answer);
   }
