@@ -1,6 +1,6 @@
 // Each test misuses a gridnode of its own, with default options, while a healthy client calls it. All
 // those calls must succeed, and the memory of the node must stay within the limits that apply
-// (.github/CONTRIBUTING.md, "Security").
+// (tests/README.md, "Security").
 //
 // Each test prints its row with the healthy client's p99, which it does not assert. The manual's
 // figures come from a longer run on an idle machine:

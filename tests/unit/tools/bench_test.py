@@ -229,17 +229,35 @@ class BenchTest(unittest.TestCase):
         self.assertEqual(self.cells(out, "threads: 2")[2], "4.20 M/s")
         self.assertEqual(self.cells(out, "vs one thread")[3:], ["1.40", ">= × 1.5", "FAIL"])
 
-    def test_further_page_gets_its_tables_and_keeps_its_plot(self) -> None:
+    def copy_of_the_manuals_page(self) -> pathlib.Path:
+        page = self.folder / "performance.md"
+        page.write_bytes((ROOT / PAGE).read_bytes())
+        for name in ("latency", "throughput", "overload"):
+            (self.folder / f"performance-{name}.svg").touch()
+        return page
+
+    def test_headline_run_keeps_the_further_results(self) -> None:
+        self.program("bench_default")
+        page = self.copy_of_the_manuals_page()
+        before = page.read_text().split("<!-- bench: end -->")
+        self.bench("--quick", "--only", "512 B P=1, grid TLS$", "--repetitions", "1", "--markdown", str(page))
+        after = page.read_text().split("<!-- bench: end -->")
+        self.assertNotEqual(after[0], before[0])
+        self.assertEqual(after[1], before[1])
+        self.assertTrue((self.folder / "performance-overload.svg").exists())
+
+    def test_further_run_replaces_its_tables_and_keeps_the_headline_and_the_plots(self) -> None:
         for name in ("grid", "caf", "grid_topics_sends", "nats_topics_sends", "grid_hedges_sends"):
             self.program(f"bench_{name}")
-        page, plot = self.folder / "performance-further.md", self.folder / "performance-further-overload.svg"
-        page.write_bytes((ROOT / "grid/docs" / page.name).read_bytes())
-        plot.touch()
+        page = self.copy_of_the_manuals_page()
+        headline = page.read_text().partition("<!-- further bench: begin -->")[0]
         self.bench("--further", "--only", "actor ask|publish|replicas", "--repetitions", "1", "--markdown", str(page))
         for row in ("256 | CAF | 1,000 | 10.0", "100 | NATS | 1,000", "hedged, one stalls | grid | 1,000 | 10.0"):
             self.assertIn(f"| {row} |", page.read_text())
         self.assertNotIn("## Results", page.read_text())
-        self.assertTrue(plot.exists())
+        self.assertTrue(page.read_text().startswith(headline))
+        self.assertEqual(page.read_text().count("## The run"), 1)
+        self.assertEqual(len(list(self.folder.glob("performance-*.svg"))), 3)
 
     def test_tls_is_held_against_plain_and_cipher_together(self):
         self.program("bench_grid", {"bytes_per_s": 3e9}, {"bytes_per_s": 1.5e9})

@@ -13,7 +13,9 @@ import running
 import tables
 from results import Run
 
-BEGIN, END = "<!-- bench: begin -->", "<!-- bench: end -->"
+MARKS = "<!-- bench: begin -->", "<!-- bench: end -->"
+# A page with both pairs of marks shows two runs: the headline rows, and any other rows.
+FURTHER_MARKS = "<!-- further bench: begin -->", "<!-- further bench: end -->"
 PLOTS = {"latency": "Latency against offered load", "throughput": "Throughput against the size of the payload",
          "overload": "Goodput and p99 against offered load"}
 SHORTEST_ROUND = "1s"
@@ -34,12 +36,13 @@ def without_release(run: Run) -> Run:
                                notes=[note for note in run.notes if "release" not in note])
 
 
-def split_at_marks(path: pathlib.Path) -> tuple[str, str]:
-    """The text before and behind the results of an earlier run."""
+def split_at_marks(path: pathlib.Path, marks: tuple[str, str] = MARKS) -> tuple[str, str]:
+    """The text before and behind the results of an earlier run, each with its mark."""
     old = path.read_text(encoding="utf-8")
-    if old.count(BEGIN) != 1 or old.count(END) != 1 or old.index(BEGIN) > old.index(END):
-        raise ValueError(f"{path} does not hold once each: {BEGIN} {END}")
-    return old.split(BEGIN)[0], old.split(END)[1]
+    begin, end = marks
+    if old.count(begin) != 1 or old.count(end) != 1 or old.index(begin) > old.index(end):
+        raise ValueError(f"{path} does not hold once each: {begin} {end}")
+    return f"{old.split(begin)[0]}{begin}\n", end + old.split(end)[1]
 
 
 def paragraph(text: str, indent: str = "") -> str:
@@ -110,18 +113,20 @@ def write_readme(readme: pathlib.Path, run: Run) -> None:
     head, tail = split_at_marks(readme)
     table = tables.as_markdown(tables.headline(run, brief=True))
     origin = paragraph(f"Each figure is the median of {run.rounds} rounds of {run.duration} ({run.machine['cpu']}).")
-    readme.write_text(f"{head}{BEGIN}\n{table}\n{origin}{END}{tail}", encoding="utf-8")
+    readme.write_text(f"{head}{table}\n{origin}{tail}", encoding="utf-8")
 
 
 def write(page: pathlib.Path, run: Run, headline: bool) -> None:
     """Nothing of an earlier run stays, except a plot that the page shows outside the marks."""
     run = without_release(run)
-    head, tail = split_at_marks(page)
+    is_further_run = not headline and FURTHER_MARKS[0] in page.read_text(encoding="utf-8")
+    head, tail = split_at_marks(page, FURTHER_MARKS if is_further_run else MARKS)
     for path in (plot_path(page, name) for name in PLOTS):
         if path.name not in head + tail:
             path.unlink(missing_ok=True)
     parts = (headline_parts if headline else further_parts)(page, run)
-    parts += ["## The run\n", paragraph(reporting.describe(run)), paragraph(f"Command: `{run.command}`")]
+    parts += ["## The further run\n" if is_further_run else "## The run\n",
+              paragraph(reporting.describe(run)), paragraph(f"Command: `{run.command}`")]
     if run.notes:
         parts += ["Notes:\n", bullets(run.notes)]
-    page.write_text(f"{head}{BEGIN}\n" + "\n".join(parts) + f"{END}{tail}", encoding="utf-8")
+    page.write_text(head + "\n".join(parts) + tail, encoding="utf-8")

@@ -156,7 +156,7 @@ def convert_link(file, link):
         return link.group()
     path, _, heading = target.partition("#")
     page = os.path.normpath(os.path.join(os.path.dirname(file), path)) if path else file
-    if not page.endswith(".md") or page.startswith(("tools/", "bench/", ".github/")):
+    if not page.endswith(".md") or page.startswith(("tools/", "bench/", "tests/", ".github/")):
         return text
     return f"[{text}](#{anchor(page, heading)})" if heading else link.group()
 
