@@ -1,6 +1,7 @@
 #include "serialization/internal/pool_state.h"
 
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <bit>
@@ -85,9 +86,13 @@ void DeleteBlock(BufferBlock* block) {
 
 // malloc keeps the pages of a block that lies between others, however large it is.
 void ReturnPages(BufferBlock* block) {
-  if (block->capacity >= BufferPool::kMinAlignedBlock) {
-    madvise(block->bytes(), block->capacity, MADV_DONTNEED);
-  }
+  if (block->capacity < BufferPool::kMinAlignedBlock) return;
+  // Name only the pages that lie within the block, because the kernel rounds the length up, and a page may be
+  // larger than kAlignment.
+  const auto page = static_cast<size_t>(sysconf(_SC_PAGESIZE));
+  const size_t before = -reinterpret_cast<uintptr_t>(block->bytes()) % page;
+  if (before + page > block->capacity) return;
+  madvise(block->bytes() + before, (block->capacity - before) / page * page, MADV_DONTNEED);
 }
 
 [[gnu::cold, gnu::noinline]] void DropAttachment(BufferBlock* block) {
