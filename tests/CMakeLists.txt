@@ -6,6 +6,9 @@ configure_file(paths.cc.in paths.cc @ONLY)
 add_library(test_paths OBJECT "${CMAKE_CURRENT_BINARY_DIR}/paths.cc")
 grid_gtest_code(test_paths)
 
+add_library(check_invariants OBJECT check_invariants.cc)
+target_link_libraries(check_invariants PRIVATE grid_usage)
+
 # take_core(<list> <folders>): moves the sources in these folders from the list to core_sources.
 macro(take_core list folders)
   set(core_sources ${${list}})
@@ -27,18 +30,22 @@ grid_join(unit_sources unit_tools "tests/unit/(docs|json|protoc|tools)/")
 grid_join(unit_sources unit_cluster)
 grid_gtest(unit_tests SHARDS 2 TIMEOUT 600 SAMPLE 10 SOURCES ${unit_sources} LABELS unit)
 
+grid_gtest(page_size_tests CORE SHARDS 1 TIMEOUT 60 SOURCES unit/serialization/page_sizes.cc LABELS unit)
+target_link_options(page_size_tests PRIVATE LINKER:--wrap=sysconf,--wrap=madvise)
+
 grid_glob(scenario_sources scenario/*_test.cc)
 take_core(scenario_sources "scenario/(calls|connections)")
 list(APPEND core_sources scenario/scenario.cc)
 list(APPEND scenario_sources scenario/scenario.cc)
 grid_join(core_sources core_scenario)
 grid_gtest(core_scenario_tests CORE SHARDS 2 TIMEOUT 1200 SOURCES ${core_sources} LABELS scenario)
-grid_join(scenario_sources scenario)
+grid_join(scenario_sources scenario_actors tests/scenario/actors/)
+grid_join(scenario_sources scenario_cluster)
 grid_gtest(scenario_tests SHARDS 4 TIMEOUT 1200 SAMPLE 5 SOURCES ${scenario_sources} LABELS scenario)
 
 # Generated workloads, for handlers, peer groups, links and memory. They compute, so they are optimised.
 grid_glob(load_sources load/*.cc)
-grid_program(load_tests SOURCES ${load_sources} LINK grid_testing_core grid_rpc GTest::gmock_main)
+grid_program(load_tests SOURCES ${load_sources} LINK check_invariants grid_testing_core grid_rpc GTest::gmock_main)
 foreach(subject Handlers PeerGroups Links Bytes)
   add_test(NAME load_${subject} COMMAND load_tests --gtest_filter=GeneratedLoad.${subject})
   set_tests_properties(load_${subject} PROPERTIES TIMEOUT 3600 LABELS "load;core" COST 500)
@@ -51,9 +58,9 @@ set(simulations scenario/cluster/simulation_test.cc scenario/cluster/moving_addr
                 scenario/actors/topic_stops_test.cc scenario/actors/revival_test.cc
                 scenario/actors/many_topics_test.cc scenario/actors/subscription_model_test.cc)
 grid_join(simulations simulation)
-grid_program(simulation SOURCES ${simulations} LINK grid_testing GTest::gmock_main)
-grid_program(gossip_simulation SOURCES unit/membership/gossip_simulation_test.cc LINK grid_testing GTest::gmock_main)
-grid_program(mesh_simulation SOURCES scenario/cluster/large_mesh_test.cc LINK grid_testing GTest::gmock_main)
+grid_program(simulation SOURCES ${simulations} LINK check_invariants grid_testing GTest::gmock_main)
+grid_program(gossip_simulation SOURCES unit/membership/gossip_simulation_test.cc LINK check_invariants grid_testing GTest::gmock_main)
+grid_program(mesh_simulation SOURCES scenario/cluster/large_mesh_test.cc LINK check_invariants grid_testing GTest::gmock_main)
 set_target_properties(simulation gossip_simulation mesh_simulation PROPERTIES EXCLUDE_FROM_ALL ON)
 
 grid_glob(live_sources live/*_test.cc)

@@ -142,6 +142,10 @@ function(grid_test_code target kind)
   if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
     # The library is tested as it is shipped; the tests need neither speed nor line tables.
     target_compile_options(${target} PRIVATE -O0 -g0)
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+      # Emit no function for each std::move and std::forward.
+      target_compile_options(${target} PRIVATE -ffold-simple-inlines)
+    endif()
   endif()
   if(GRID_FUZZ)
     # No fuzzer reads its coverage.
@@ -183,6 +187,7 @@ endfunction()
 #            [SAMPLE <seeds>]):
 # one test binary, which ctest runs as <n> parts side by side, without the tests that match the pattern.
 # With CORE it links only the RPC core, and is a part of `tools/test core`.
+# Unless its label is live, it evaluates the library's assertions.
 # With SAMPLE its random tests run only that many seeds in a quick tree.
 function(grid_gtest name)
   cmake_parse_arguments(arg "CORE" "SHARDS;TIMEOUT;EXCEPT;SAMPLE" "SOURCES;LABELS" ${ARGN})
@@ -191,11 +196,16 @@ function(grid_gtest name)
   endif()
   grid_unite(sources ${name} ${arg_SOURCES})
   add_executable(${name} ${sources})
+  # Link the library's objects, which come before the tests' own. The linker keeps the first copy of an inline
+  # function, and the copies of the tests are not optimized.
   if(arg_CORE)
-    target_link_libraries(${name} PRIVATE grid_testing_core grid_rpc)
+    target_link_libraries(${name} PRIVATE grid_core grid_testing_core grid_rpc)
     list(APPEND arg_LABELS core)
   else()
-    target_link_libraries(${name} PRIVATE grid_testing grid_tools)
+    target_link_libraries(${name} PRIVATE grid_core grid_cluster grid_testing grid_tools)
+  endif()
+  if(NOT "live" IN_LIST arg_LABELS)
+    target_link_libraries(${name} PRIVATE check_invariants)
   endif()
   grid_gtest_code(${name})
   math(EXPR last "${arg_SHARDS} - 1")
