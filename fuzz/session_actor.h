@@ -280,7 +280,7 @@ class SessionActor final : public SessionHost, private CheckedOwner {
     held->OnDraining();
     if (held->payload.size() > 2 && (held->payload[2] & 2) != 0) Answer(*held, false);
   }
-  void OnPeerDraining(DrainScope scope) override {
+  void OnPeerDraining(DrainScope scope, bool) override {
     if (scope != DrainScope::kAll) return;
     Require(options_.extensions.goaway != 0 && !peer_draining_, "the peer drains twice");
     peer_draining_ = true;

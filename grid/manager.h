@@ -101,8 +101,9 @@ class Manager final : public Registrar {
   // rejected, so they may be retried elsewhere; `goaway` peers (grid/docs/protocol.md) are told,
   // and make none. Running handlers are told (RequestContext::draining). Once they have finished,
   // or after `limit` (0 to 49 days), everything stops as with StopAsync, which calls `stopped`. The
-  // drain does not wait for our own calls, which go on meanwhile. Connections are still made. A
-  // second Drain only adds its `stopped`; Stop and StopAsync cut the drain short.
+  // drain does not wait for our own calls, which go on meanwhile. Connections are still made, unless a
+  // server with a drain delay closes its listeners (grid/docs/stopping.md). A second Drain only adds its
+  // `stopped`; Stop and StopAsync cut the drain short.
   void Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped);
 
   // Makes `host` a member: connections from it are accepted, and it is dialled if the rule says so

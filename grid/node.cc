@@ -225,6 +225,8 @@ Node::Node(NodeOptions options) : inside_(std::make_unique<Inside>()) {
     inside_->wrong = ReserveOwnPort(inside_->port.emplace(inside_->thread.io()), &options);
   }
   manager_ = MakeManager(options, &inside_->wrong);
+  internal::CoreAccess::Of(*manager_)->SetDrainDelay(options.drain_delay,
+                                                     !options.allow_join.empty());
   inside_->SetMembers(options);
   inside_->options = std::move(options);
 }
@@ -460,7 +462,7 @@ absl::Status Node::Stop() {
         "Node::Stop was called on one of the node's own threads, and may wait for itself until "
         "drain_timeout; call it from another thread");
   }
-  internal::CoreAccess::Of(*manager_)->LeaveBalancer(inside_->options.drain_delay);
+  internal::CoreAccess::Of(*manager_)->LeaveBalancer();
   absl::Status status = internal::StopInOrder(
       *manager_, inside_->started ? inside_->parts.get() : nullptr, inside_->options.drain_timeout,
       *RealClock(), [](std::future<absl::Status>& step, Duration limit) {

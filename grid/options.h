@@ -286,8 +286,13 @@ struct ManagerOptions {
 
   // For a client without a cluster: whether new calls move to another process at the same address while
   // a server drains (grid/docs/deploying.md). Running calls finish at the old one, although WatchPeers
-  // reports kDisconnected at the move. Not set: the client moves, unless the program has called WatchPeers.
+  // reports kDisconnected at the move. Not set: the client moves, unless the program has called WatchPeers,
+  // or the server asks it to stay.
   std::optional<bool> move_on_drain = {};
+  // For a server: whether its drain asks the connected clients to stay until it ends, because the server
+  // keeps state for them (grid/docs/caller-state.md). A client's own move_on_drain takes precedence.
+  // Not set: it asks if the program has called WatchPeers, and the server has no drain delay.
+  std::optional<bool> keep_clients_on_drain = {};
 };
 
 }  // namespace grid

@@ -8,6 +8,7 @@ namespace grid {
 
 absl::Status Serve(Manager& manager, const ServeOptions& options) {
   const auto core = internal::CoreAccess::Of(manager);
+  core->SetDrainDelay(options.drain_delay);
   const auto start = [&] {
     if (core->IsRunning()) {
       if (manager.is_client() || core->acceptor().Listens(options.address)) return absl::OkStatus();
@@ -16,7 +17,7 @@ absl::Status Serve(Manager& manager, const ServeOptions& options) {
     return manager.is_client() ? manager.Start() : manager.StartListening(options.address).status();
   };
   const auto drain = [&] {
-    core->LeaveBalancer(options.drain_delay);
+    core->LeaveBalancer();
     std::promise<void> drained;
     manager.Drain(options.drain, [&drained] { drained.set_value(); });
     drained.get_future().wait();

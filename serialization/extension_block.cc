@@ -33,6 +33,7 @@ enum Key : uint8_t {
   kPayloadBytes,
   kUnchecked,
   kNestedUs,
+  kStay,
 };
 
 template <typename T>
@@ -89,6 +90,8 @@ MsgpackError ReadValue(MsgpackReader& in, uint64_t key, ExtensionFields* fields)
       return in.ReadBool(&fields->unchecked);
     case kNestedUs:
       return ReadField(in, &fields->nested_us);
+    case kStay:
+      return in.ReadBool(&fields->stay);
     default:
       return in.Skip();
   }
@@ -127,8 +130,8 @@ class Entries {
 
 bool ExtensionBlock::Write(const ExtensionFields& fields) {
   size_ = 0;
-  // A header, 21 keys, 6 integers of 64 bits, 4 of 32, 3 bools, one of 16, 3 of 8, and two headers.
-  static_assert(1 + 21 + 6 * 9 + 4 * 5 + 3 + 3 + 3 * 2 + 2 * internal::kMaxStrHeader <=
+  // A header, 22 keys, 6 integers of 64 bits, 4 of 32, 4 bools, one of 16, 3 of 8, and two headers.
+  static_assert(1 + 22 + 6 * 9 + 4 * 5 + 4 + 3 + 3 * 2 + 2 * internal::kMaxStrHeader <=
                 kMaxFixedPart);
   // A Request or ConnectMux has room for any small metadata, whatever else it says: a header, 13
   // keys, 3 integers of 64 bits, 3 of 32, 3 bools, one of 16, one of 8, and two headers.
@@ -162,6 +165,7 @@ bool ExtensionBlock::Write(const ExtensionFields& fields) {
   out.AddUint(kAttachmentBytes, fields.attachment_bytes);
   out.AddUint(kPayloadBytes, fields.payload_bytes);
   out.AddTrue(kUnchecked, fields.unchecked);
+  out.AddTrue(kStay, fields.stay);
   if (out.end() + 4 <= bytes_.data() + kMaxExtensionBytes) out.AddUint(kNestedUs, fields.nested_us);
   const auto usual = static_cast<size_t>(out.end() - bytes_.data());
   out.AddStr(kTracestate, fields.tracestate);

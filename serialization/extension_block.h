@@ -75,6 +75,8 @@ struct ExtensionFields {
   // Any extension. On Request and ConnectMux: the microseconds that nested calls may use, plus 1, because
   // 0 is not written. Left out if the block is full.
   uint16_t nested_us = 0;  // key 22
+  // goaway. On the notice of a drain: a client should not move to another process before the drain ends.
+  bool stay = false;  // key 23
 };
 
 class ExtensionBlock {

@@ -90,7 +90,7 @@ struct SessionCounters {
   Counter writes;
   Counter outgoing_requests, incoming_requests;  // gauges
   Counter outgoing_streams, incoming_streams;    // gauges
-  Counter ordered_requests;                      // gauge: a part of outgoing_requests
+  Counter ordered_requests;                      // gauge: OrderedCalls::count
   Counter resets;                                // running calls that the peer gave up or broke
   Counter drained;                               // the peer's calls that ended while we drained
   Counter compressed_in, compressed_out;         // payloads

@@ -30,7 +30,7 @@ struct ClientMux {
   Priority priority = Priority::kDefault;
   uint16_t handler = 0;
   bool too_late = false;              // its request was dropped before its deadline
-  bool ordered = false;               // HandlerId::ordered
+  uint64_t line = 0;                  // of an ordered call: OrderedCalls::LineOf
   PendingCall* call = nullptr;        // of a call
   CountedCall counted;                // the same
   std::unique_ptr<StreamMux> stream;  // of a stream

@@ -65,7 +65,7 @@ Session::Session(const SessionConfig& config, const HandlerTable& handlers, Buff
   counters_.relays = config.relays;
   prune_timer_.kind = kPrune;
   ping_timer_.kind = kPing;
-  wheel_.Set(&ping_timer_, keepalive_.next_ping());
+  if (!config.to_self) wheel_.Set(&ping_timer_, keepalive_.next_ping());
 }
 
 Session::~Session() = default;
@@ -311,6 +311,8 @@ WireTime Session::WallAt(TimePoint at) const {
 }
 
 void Session::OnPingTimer() {
+  // Ping a relay only for its statistics, because it can't die.
+  if (config_.relays) keepalive_.OnAlive(now_);
   if (now_ >= keepalive_.dead_at())
     return Fail(SessionEnd::kPingTimeout, "nothing was received for two ping intervals");
   if (now_ >= keepalive_.next_ping()) SendPing();
@@ -437,30 +439,34 @@ void Session::VisitRunning(const std::vector<uint64_t>& ids, RequestVisitor requ
 
 // --- We drain ---
 
-void Session::DrainProgram() {
+void Session::DrainProgram(bool stay) {
   if (draining_ || ended_ || std::exchange(program_draining_, true)) return;
   for (const uint64_t id : serving_.Ids()) {
     if (!serving_.Find(id)->of_library) program_calls_.insert(id);
   }
-  if (config_.extensions.goaway != 0 && !config_.to_self) {
-    Message notice{.seq = kProgramDrains, .op = Op::kDisconnect};
-    Push(notice);
-  }
+  if (config_.extensions.goaway != 0 && !config_.to_self)
+    SendDrainNotice({.seq = kProgramDrains}, stay);
   NotifyOfDrain();
 }
 
-void Session::Drain(TimePoint deadline, TimePoint now) {
+void Session::Drain(TimePoint deadline, TimePoint now, bool stay) {
   if (draining_ || ended_) return;
   now_ = now;
   draining_ = true;
   // Without the extension it is not known what is on its way, and Disconnect would end it all.
   drain_answered_ = config_.extensions.goaway == 0 || config_.to_self;
-  if (!drain_answered_) {
-    Message begins{
-        .seq = kDrainBegins, .deadline_ms = RemainingMs(deadline, now), .op = Op::kDisconnect};
-    Push(begins);
-  }
+  if (!drain_answered_)
+    SendDrainNotice({.seq = kDrainBegins, .deadline_ms = RemainingMs(deadline, now)}, stay);
   NotifyOfDrain();
+}
+
+void Session::SendDrainNotice(Message notice, bool stay) {
+  notice.op = Op::kDisconnect;
+  if (stay) {
+    PushExtended(notice, {.stay = true}, Priority::kDefault);
+  } else {
+    Push(notice);
+  }
 }
 
 void Session::NotifyOfDrain() {
@@ -507,7 +513,7 @@ void Session::OnDisconnect(const Message& message) {
   counters_.peer_draining.Set(1);
   answer_due_ = scope == DrainScope::kAll;
   if (answer_due_) AnswerDrain();
-  host_.OnPeerDraining(scope);
+  host_.OnPeerDraining(scope, inbound_.fields.stay);
   NotifyCallersOfDrain(scope);
 }
 

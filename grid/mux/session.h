@@ -39,6 +39,7 @@
 #include "grid/mux/keepalive.h"
 #include "grid/mux/memory_share.h"
 #include "grid/mux/mux_table.h"
+#include "grid/mux/ordered_calls.h"
 #include "grid/mux/output_queue.h"
 #include "grid/mux/rate_limit.h"
 #include "grid/mux/reassembly.h"
@@ -90,6 +91,9 @@ struct SessionConfig {
   // Of the session's thread; outlives the session. Null: nobody counts calls by handler.
   CallLedger* calls = nullptr;
   std::string peer = {}, peer_address = {};  // for those who watch calls
+
+  // Whether there is no other end that could die. A silence then means that this process was paused.
+  bool is_both_ends() const { return to_self || relays; }
 };
 
 struct CallArgs {
@@ -186,7 +190,7 @@ class Session {
   // Before FinishWrite, if the socket did not take the batch at once.
   void OnSlowWrite(TimePoint now) {
     // A write to the own session always ends in a later event, which says nothing about a rate.
-    if (!config_.to_self && !config_.relays) output_.OnSlowWrite(now);
+    if (!config_.is_both_ends()) output_.OnSlowWrite(now);
     // On a slow link our Ping waits behind data that is with the kernel already. A full batch that has
     // come through is therefore as good as a Pong.
     if (output_.writing_bytes() >= OutputQueue::kBatchBytes / 2) keepalive_.OnAlive(now);
@@ -312,14 +316,14 @@ class Session {
   // --- Draining ---
 
   // A drain of the program's handlers only, which may precede Drain. The library's own go on serving.
-  // Idempotent.
-  void DrainProgram();
+  // `stay`: ExtensionFields::stay. Idempotent.
+  void DrainProgram(bool stay = false);
   // Whether the calls have ended that those handlers were serving then.
   bool ProgramDrained() const { return program_calls_.empty(); }
   // Rejects new calls of the peer from now on, tells it so where both speak `goaway`, and tells the
   // running handlers, which go on. `deadline`: when the connection will be closed at the latest.
   // Idempotent.
-  void Drain(TimePoint deadline, TimePoint now);
+  void Drain(TimePoint deadline, TimePoint now, bool stay = false);
   // After Drain: no call of the peer's runs or is on its way, and all answers have been written. Of
   // a peer without `goaway` calls may be on their way.
   bool Drained() const {
@@ -330,6 +334,10 @@ class Session {
   bool drain_answered() const { return drain_answered_; }
   // The peer drains: our new calls fail (rejected).
   bool peer_draining() const { return peer_drain_ == DrainScope::kAll; }
+  // The lines of the ordered calls that the peer may still run if the connection ends now.
+  std::vector<uint64_t> UnfinishedLines();
+  // Counts those of an earlier session with the same process as abandoned.
+  void TakeOverLines(const std::vector<uint64_t>& lines);
 
   // --- The end ---
 
@@ -484,7 +492,7 @@ class Session {
   void OnDisconnectServerMux(const Message& message);
   void OnCallDeadline(ClientMux* mux);
   void OnRequestDeadline(ServerMux* mux);
-  PendingCall* ForgetCall(ClientMux* mux);
+  PendingCall* ForgetCall(ClientMux* mux, OrderedCalls::Outcome outcome);
   void EndCall(ClientMux* mux, const absl::Status& status);
   void SendMuxConnectError(const Message& request, const absl::Status& why,
                            Priority priority = Priority::kDefault,
@@ -556,6 +564,7 @@ class Session {
   absl::Status RemoteError(std::string_view text, absl::StatusCode code, Delivery delivery);
 
   // session.cc: draining
+  void SendDrainNotice(Message notice, bool stay);
   void OnDisconnect(const Message& message);
   void AnswerDrain();
   absl::Status PeerDrainingError();
@@ -705,6 +714,7 @@ class Session {
   Reassembly reassembly_;
   TimerWheel wheel_;
   MuxTable calls_;
+  OrderedCalls ordered_;
   ServerTable serving_;
   uint32_t serving_streams_ = 0;  // of these, how many are streams
   uint32_t piece_readers_ = 0;    // streams that we read in pieces

@@ -39,6 +39,10 @@ constexpr size_t kErrorBytes = 256;
       max_output_bytes, ") plus the largest payload"));
 }
 
+OrderedCalls::Outcome OutcomeOfFailure(bool may_run) {
+  return may_run ? OrderedCalls::Outcome::kAbandoned : OrderedCalls::Outcome::kFailed;
+}
+
 }  // namespace
 
 // --- The caller's end ---
@@ -146,7 +150,6 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   mux->call = call;
   mux->handler = args.handler;
   mux->too_late = false;
-  mux->ordered = args.ordered;
   mux->counted = std::move(counted);
   mux->deadline_timer.kind = kCallDeadline;
   mux->deadline_timer.owner = mux;
@@ -166,7 +169,9 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   }
   mux->priority = args.priority;
   if (args.ordered) {
-    counters_.ordered_requests.Add(1);
+    mux->line = OrderedCalls::LineOf(args.handler, args.subroute, args.priority);
+    ordered_.OnBegin();
+    counters_.ordered_requests.Set(ordered_.count());
     output_.set_line(OutputQueue::LineOf(args.handler, args.subroute, args.priority));
   }
   const uint16_t nested_us = NestedUs(args.deadline, args.payload.size());
@@ -182,11 +187,14 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   return id;
 }
 
-PendingCall* Session::ForgetCall(ClientMux* mux) {
+PendingCall* Session::ForgetCall(ClientMux* mux, OrderedCalls::Outcome outcome) {
   PendingCall* call = mux->call;
   wheel_.Clear(&mux->deadline_timer);
   DropPartsOfCaller(mux->id);
-  if (mux->ordered) counters_.ordered_requests.Sub(1);
+  if (mux->line != 0) [[unlikely]] {
+    ordered_.OnEnd(std::exchange(mux->line, 0), mux->id, outcome);
+    counters_.ordered_requests.Set(ordered_.count());
+  }
   calls_.Remove(mux);
   counters_.outgoing_requests.Sub(1);
   return call;
@@ -194,7 +202,21 @@ PendingCall* Session::ForgetCall(ClientMux* mux) {
 
 void Session::EndCall(ClientMux* mux, const absl::Status& status) {
   mux->counted.End(status.code(), now_);
-  host_.OnCallFailed(ForgetCall(mux), status);
+  const bool may_run = mux->line != 0 && DeliveryOf(status) == Delivery::kMaybeExecuted;
+  host_.OnCallFailed(ForgetCall(mux, OutcomeOfFailure(may_run)), status);
+}
+
+std::vector<uint64_t> Session::UnfinishedLines() {
+  std::vector<uint64_t> lines = ordered_.AbandonedLines();
+  calls_.ForEach([&](const ClientMux& mux) {
+    if (mux.line != 0 && output_.HasLeft(mux.opening, {mux.id, true})) lines.push_back(mux.line);
+  });
+  return lines;
+}
+
+void Session::TakeOverLines(const std::vector<uint64_t>& lines) {
+  for (const uint64_t line : lines) ordered_.AddAbandoned(line);
+  counters_.ordered_requests.Set(ordered_.count());
 }
 
 // For a call that is about to end. False: the peer will never get the whole request.
@@ -212,7 +234,7 @@ PendingCall* Session::CancelCall(uint64_t mux_id, Delivery* delivery) {
   const bool peer_knows = left || mux->opening.lane != 0;
   if (delivery != nullptr) *delivery = left ? Delivery::kMaybeExecuted : Delivery::kNotSent;
   mux->counted.End(absl::StatusCode::kCancelled, now_);
-  PendingCall* call = ForgetCall(mux);
+  PendingCall* call = ForgetCall(mux, OutcomeOfFailure(left));
   if (peer_knows) {
     SendDisconnect(mux_id, Op::kDisconnectServerMux, absl::OkStatus(), Priority::kControl);
   }
@@ -243,7 +265,7 @@ void Session::OnResponse(const Message& message) {
   }
   mux->counted.AddBytes(CountedCall::Bytes::kOfResponse, BytesIn(message));
   mux->counted.End(absl::StatusCode::kOk, now_);
-  host_.OnReply(ForgetCall(mux), message.payload);
+  host_.OnReply(ForgetCall(mux, OrderedCalls::Outcome::kSucceeded), message.payload);
 }
 
 void Session::OnMuxConnectError(const Message& message) {

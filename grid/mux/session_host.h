@@ -115,8 +115,8 @@ class SessionHost {
 
   // We have begun to drain: the request goes on. It may be repeated.
   virtual void OnRequestDraining(RunningRequest*) {}
-  // The peer has begun to drain. At most once for each scope.
-  virtual void OnPeerDraining(DrainScope) {}
+  // The peer has begun to drain. At most once for each scope. `stay`: ExtensionFields::stay.
+  virtual void OnPeerDraining(DrainScope, bool /*stay*/) {}
 
   // Runs the handler of a stream, which must end in Session::Finish. Null: no memory to run it.
   virtual StreamSink* OnStream(const HandlerEntry& entry, const InboundStream& stream) = 0;

@@ -467,7 +467,7 @@ void Session::Abort(StreamMux* mux, const absl::Status& status) {
 
 void Session::StartStreamTimers(StreamMux* mux) {
   if (mux->deadline != TimePoint::max()) wheel_.Set(&mux->deadline_timer, mux->deadline);
-  if (!NeedsPings(*mux, now_, config_.stream_ping_interval)) return;
+  if (config_.is_both_ends() || !NeedsPings(*mux, now_, config_.stream_ping_interval)) return;
   const int intervals = mux->side == StreamMux::Side::kCaller ? 1 : kHandlerPatience;
   mux->next_ping = now_ + intervals * config_.stream_ping_interval;
   wheel_.Set(&mux->ping_timer, mux->next_ping);

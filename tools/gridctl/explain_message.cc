@@ -212,6 +212,7 @@ json::object ExplainExtension(BytesView block) {
   add("PayloadBytes", fields.payload_bytes);
   if (fields.unchecked) out["Unchecked"] = true;
   add("NestedUS", fields.nested_us);
+  if (fields.stay) out["Stay"] = true;
   return out;
 }
 

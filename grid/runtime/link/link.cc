@@ -317,7 +317,7 @@ void Link::FinishWrite() {
 void Link::AwaitWritten() {
   writing_ = true;
   stall_since_ = TimePoint();  // progress: a new write
-  if (!stall_armed_) {
+  if (!stall_armed_ && !config_.session.is_both_ends()) {
     stall_armed_ = true;
     stall_timer_->Set(Now() + kStallCheck);
   }
@@ -346,10 +346,10 @@ void Link::Later(ReadyCompletion completion) {
   if (!in_event_) PostEvent();
 }
 
-void Link::Drain(TimePoint deadline) {
+void Link::Drain(TimePoint deadline, bool stay) {
   if (down_) return;
   Event event(*this);
-  session_.Drain(deadline, Now());
+  session_.Drain(deadline, Now(), stay);
   if (deadline > Now()) WatchDrain(std::min<Duration>(kDrainCheck, (deadline - Now()) / 2));
 }
 
@@ -366,11 +366,11 @@ void Link::WatchDrain(Duration delay) {
   context_.alarms->After(delay, [loop = home(), check] { loop.PostIfRunning(check); });
 }
 
-void Link::DrainProgram(Activity calls) {
+void Link::DrainProgram(Activity calls, bool stay) {
   if (down_) return;
   Event event(*this);
   if (calls != nullptr) program_calls_ = std::move(calls);
-  session_.DrainProgram();
+  session_.DrainProgram(stay);
 }
 
 void Link::AwaitDrained() {
@@ -419,8 +419,11 @@ void Link::ListIn(CallList& list) {
   });
 }
 
-void Link::OnPeerDraining(DrainScope scope) {
-  const bool known = peer_drain_.exchange(scope) != DrainScope::kNone;
+void Link::OnPeerDraining(DrainScope scope, bool stay) {
+  const bool known = peer_drain_ != DrainScope::kNone;
+  if (!known)
+    asked_to_stay_ = stay;  // first, because other threads move as soon as they see the drain
+  peer_drain_ = scope;
   owner_->OnPeerDraining(*this, known);
 }
 

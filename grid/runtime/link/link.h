@@ -81,16 +81,19 @@ class Link final : public std::enable_shared_from_this<Link>,
   // callback.
   void Close(const absl::Status& status, CloseCode code, std::string_view cause);
 
-  // Refuses new calls of the peer, and tells it and the handlers so. Idempotent.
-  void Drain(TimePoint deadline);
+  // Refuses new calls of the peer, and tells it and the handlers so. `stay`: ExtensionFields::stay.
+  // Idempotent.
+  void Drain(TimePoint deadline, bool stay);
   // As Session::DrainProgram. Holds `calls` until the calls of the program's handlers have ended.
-  void DrainProgram(Activity calls);
+  void DrainProgram(Activity calls, bool stay);
   // After Drain: calls OnLinkDrained once more, as soon as that holds.
   void AwaitDrained();
   // Any thread. Whether a write has made no progress for so long that groups should avoid the peer.
   bool stalled() const { return stalled_; }
   // Any thread. Which new calls the peer refuses.
   DrainScope peer_drain() const { return peer_drain_; }
+  // Any thread. Whether the peer's drain has begun during this connection, and has asked us to stay.
+  bool asked_to_stay() const { return asked_to_stay_; }
   // Rejects their waiting requests, notifies the running ones, and ends their streams.
   void OnHandlersRemoved(absl::FunctionRef<bool(const HandlerEntry*)> removed);
   // Ends each served stream for whose route `check` returns an error, with that error.
@@ -193,7 +196,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   void OnRequestCancelled(RunningRequest* running, const absl::Status& why) override;
   void OnRequestOutlived(RunningRequest* running) override;
   void OnRequestDraining(RunningRequest* running) override;
-  void OnPeerDraining(DrainScope scope) override;
+  void OnPeerDraining(DrainScope scope, bool stay) override;
   StreamSink* OnStream(const HandlerEntry& entry, const InboundStream& stream) override;
   void OnSessionEnd(SessionEnd why, std::string_view detail) override;
 
@@ -291,6 +294,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   TimePoint stall_since_;
   std::atomic<bool> stalled_{false};
   std::atomic<DrainScope> peer_drain_{config_.peer_drain};
+  std::atomic<bool> asked_to_stay_{false};
   TimePoint received_at_;  // the last bytes that did not complete a message
 };
 

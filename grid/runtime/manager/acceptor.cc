@@ -72,13 +72,18 @@ void Acceptor::Open(const Activity& activity) {
 void Acceptor::Close() {
   std::unique_lock lock(mutex_);
   phase_ = Phase::kClosed;
-  std::vector<std::unique_ptr<Listener>> listeners = std::exchange(listeners_, {});
   const std::shared_ptr<Adopter> adopter = std::exchange(adopter_, nullptr);
   // Each takes itself out, under this lock, before it goes away.
   for (Incoming* incoming : std::exchange(incoming_, {})) incoming->Cancel();
   lock.unlock();
-  listeners.clear();
+  CloseListeners();
   if (adopter != nullptr) adopter->Stop();
+}
+
+void Acceptor::CloseListeners() {
+  std::vector<std::unique_ptr<Listener>> listeners;  // destroyed without the lock
+  std::lock_guard lock(mutex_);
+  listeners.swap(listeners_);
 }
 
 ListenRequest Acceptor::NewListenRequest() {
@@ -202,7 +207,7 @@ void Acceptor::WarnUnlessListening() {
     const auto self = weak.lock();
     if (self == nullptr) return;
     std::unique_lock lock(self->mutex_);
-    if (self->phase_ != Phase::kOpen || !self->listeners_.empty()) return;
+    if (self->phase_ != Phase::kOpen || !self->addresses_.empty()) return;
     lock.unlock();
     self->context_.Log(
         LogLevel::kWarning,

@@ -8,6 +8,9 @@
 // nothing. While the program's calls need such a host, extra attempts keep the pace of the first pause.
 // They do not move the regular attempts, by which retries count.
 //
+// Beside a draining server, attempts that reach that server again cost it a handshake. Their pauses grow
+// further, unless a call waits.
+//
 // Owned by its Peer. Every function must be called on the home loop of the Peer.
 #ifndef GRID_GRID_RUNTIME_MANAGER_DIALER_H_
 #define GRID_GRID_RUNTIME_MANAGER_DIALER_H_
@@ -78,6 +81,7 @@ class Dialer {
   Duration HandshakeTimeout() const;
   bool IsJoinerInDemand() const;
   bool LeavesDialToPeer(TimePoint now) const;
+  bool DelaysMove(TimePoint now) const;
   void OnDialled(uint64_t attempt, DialResult result);
   void Failed(const absl::Status& why);
 
@@ -96,8 +100,9 @@ class Dialer {
   TimePoint started_;  // the last attempt
   unsigned slow_ = 0;  // attempts in a row that have timed out in their handshake
   Share unreachable_, first_dial_;
-  uint64_t attempt_ = 0;  // a late result of an earlier one is dropped
-  unsigned in_vain_ = 0;  // attempts since a connection that has worked
+  uint64_t attempt_ = 0;   // a late result of an earlier one is dropped
+  unsigned in_vain_ = 0;   // attempts since a connection that has worked
+  unsigned returned_ = 0;  // of those, the attempts that have led back to a draining process
   // The process that has refused us as a duplicate. The next attempt shares its link, or states `only`.
   std::optional<InstanceId> duplicate_at_;
   std::optional<TimePoint> expected_by_;     // when the peer should have dialed

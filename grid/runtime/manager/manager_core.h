@@ -50,8 +50,10 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // Stops, then calls `stopped` on the thread that ends last; inside this call when nothing runs.
   void StopAsync(absl::AnyInvocable<void()> stopped);
   void Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped);
-  // Makes the server fail its readiness check, and then blocks for `delay`.
-  void LeaveBalancer(std::chrono::milliseconds delay);
+  // A server with a drain delay stands behind a balancer. `admits_members`: NodeOptions::allow_join is set.
+  void SetDrainDelay(std::chrono::milliseconds delay, bool admits_members = false);
+  // Makes the server fail its readiness check, and then blocks for the drain delay.
+  void LeaveBalancer();
   bool leaving() const { return leaving_; }
   // RunUntilSignal, with a warning if the program stops the manager instead of sending the signal.
   absl::Status ServeUntilSignal(const ServiceSteps& steps);
@@ -126,9 +128,13 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // Manager::WatchPeers.
   PeerWatch WatchPeers(std::function<void(const PeerEvent&)> function, PeerEvents::Guests guests);
   // Whether this is a client that may leave a draining server: see ManagerOptions::move_on_drain.
-  bool MovesOnDrain() const {
+  bool MovesOnDrain(bool asked_to_stay) const {
     return context_.options.client && cluster_rules_ == nullptr &&
-           context_.options.move_on_drain.value_or(!program_watches_);
+           context_.options.move_on_drain.value_or(!program_watches_ && !asked_to_stay);
+  }
+  // See ManagerOptions::keep_clients_on_drain.
+  bool KeepsClientsOnDrain() const {
+    return context_.options.keep_clients_on_drain.value_or(program_watches_ && !HasDrainDelay());
   }
   PeerEvents& events() { return events_; }
   // Makes this manager a part of a cluster. Must be called before Start.
@@ -158,6 +164,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
  private:
   enum class Phase { kNew, kRunning, kStopping, kStopped };
 
+  bool HasDrainDelay() const { return drain_delay_.load().count() > 0; }
+  bool ServesOnlyClients() const;
   void OnIdle();
   void OnPassed();
   void OnPeersDrained();
@@ -210,6 +218,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::vector<std::atomic<int>> listings_ = std::vector<std::atomic<int>>(context_.loops->size());
   std::atomic<bool> draining_{false};
   std::atomic<bool> leaving_{false};
+  std::atomic<std::chrono::milliseconds> drain_delay_{std::chrono::milliseconds(0)};
+  std::atomic<bool> admits_members_{false};
   std::atomic<bool> awaits_signal_{false};
   std::atomic<bool> program_watches_{false};
   std::atomic<StartFailure> start_failure_{StartFailure::kNone};

@@ -58,8 +58,18 @@ absl::Status ManagerCore::ServeUntilSignal(const ServiceSteps& steps) {
   return RunUntilSignal(noting);
 }
 
-void ManagerCore::LeaveBalancer(std::chrono::milliseconds delay) {
+void ManagerCore::SetDrainDelay(std::chrono::milliseconds delay, bool admits_members) {
+  drain_delay_ = delay;
+  admits_members_ = admits_members;
+}
+
+bool ManagerCore::ServesOnlyClients() const {
+  return !admits_members_ && context_.options.allow_join.empty() && NamedPeers().empty();
+}
+
+void ManagerCore::LeaveBalancer() {
   leaving_ = true;
+  const std::chrono::milliseconds delay = drain_delay_;
   if (delay.count() <= 0 || !IsRunning()) return;
   context_.Log(LogLevel::kInfo, absl::StrCat("leaving: no longer ready, but serving for ",
                                              delay.count(), " ms before the drain"));
@@ -89,10 +99,14 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
   }
   if (stopped != nullptr) return BeginStop(std::move(stopped));
   if (calls != nullptr) LogDrain(*this);
+  // Refuse dials, so that a balancer without health checks passes over this server. Members must still
+  // be able to connect, because running calls may need them.
+  if (HasDrainDelay() && ServesOnlyClients()) acceptor_.CloseListeners();
   context_.loops->PostIfRunning(
       0, [self = shared_from_this(), activity, deadline] { self->StartDrainTimer(deadline); });
+  const bool stay = KeepsClientsOnDrain();
   for (const auto& peer : peers)
-    peer->PostToLinks([deadline](Link& link) { link.Drain(deadline); });
+    peer->PostToLinks([deadline, stay](Link& link) { link.Drain(deadline, stay); });
 }
 
 std::weak_ptr<void> ManagerCore::DrainProgram() {
@@ -104,8 +118,9 @@ std::weak_ptr<void> ManagerCore::DrainProgram() {
     if (phase_ == Phase::kRunning) peers = AllPeers();
   }
   if (calls != nullptr) LogDrain(*this);
+  const bool stay = KeepsClientsOnDrain();
   for (const auto& peer : peers)
-    peer->PostToLinks([calls](Link& link) { link.DrainProgram(calls); });
+    peer->PostToLinks([calls, stay](Link& link) { link.DrainProgram(calls, stay); });
   return calls;
 }
 

@@ -294,6 +294,8 @@ void Peer::Install(Established established) {
                                     std::move(established.activity));
       context_.links.Add(config.key, link);
       link_ = link;
+      const LostLines lost = std::exchange(lost_lines_, {});
+      if (lost.instance == established.instance) link->session().TakeOverLines(lost.lines);
       if (established.place != nullptr) place_ = std::move(established.place);
       if (place_ == nullptr) place_ = core_->placement()->Take(LoopPlacement::kMayDial);
       if (!is_self()) place_->Set(loop.index(), LoopPlacement::kConnection);
@@ -333,10 +335,10 @@ void Peer::Install(Established established) {
   for (Waiter& waiter : waiting) waiter.ready(link);
   if (established.draining) {
     FailCallsThatAwaitFirstDial();
-    OnDrainNotice(*link);
+    OnDrainNotice(*link, /*first=*/true);
   }
-  if (const auto deadline = core_->drain_deadline()) link->Drain(*deadline);
-  if (core_->program_calls() == nullptr) link->DrainProgram(nullptr);
+  if (const auto deadline = core_->drain_deadline()) link->Drain(*deadline, /*stay=*/false);
+  if (core_->program_calls() == nullptr) link->DrainProgram(nullptr, /*stay=*/false);
   link->Changed();
   // Files may have changed during the handshake.
   if (context_.watches_credentials) ApplyRevocations();
@@ -359,6 +361,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     lasted = now - connected_at_;
     lost_at_ = now;
     aliases.swap(aliases_);
+    if (context_.options.client) lost_lines_ = LostLines::Of(link);
     link_loop_.store(nullptr, std::memory_order_release);
     keep = std::move(link_);
     link_ = nullptr;
@@ -446,9 +449,9 @@ void Peer::OnPeerDraining(Link& link, bool known) {
   lock.unlock();
   if (!known)
     context_.Log(guest() ? LogLevel::kDebug : LogLevel::kInfo, absl::StrCat(host_, kPeerDrains));
-  OnDrainNotice(link);
+  OnDrainNotice(link, !known);
   for (const auto& weak : aliases) {
-    if (const auto alias = weak.lock()) alias->OnDrainNotice(link);
+    if (const auto alias = weak.lock()) alias->OnDrainNotice(link, !known);
   }
 }
 

@@ -305,7 +305,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool ShareConnection(const std::optional<InstanceId>& instance);
   // Whether the server drains, and calls want another process at its address.
   bool SeeksSuccessor() const;
-  // Whether ordered calls are in flight, which calls to a successor could overtake.
+  // Whether the server may still run ordered calls, which calls to a successor could overtake.
   bool HasOrderedCalls() const;
   // The greatest Caller::connection of the draining links, which a dial must not replace; 0: none.
   uint64_t NewestDrainingLink() const;
@@ -320,6 +320,12 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
     Proof proof;
     Aliases aliases;
   };
+  // Session::UnfinishedLines of a lost link. They still hold up a move if its process is reached again.
+  struct LostLines {
+    static LostLines Of(Link& link);  // on the link's loop
+    InstanceId instance{};
+    std::vector<uint64_t> lines;
+  };
 
   void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) override;
   void OnLinkDrained(Link& link) override;
@@ -331,7 +337,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   DrainScope PeerDrain() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Whether the server drains, and this client may look for another one.
   bool MayMove() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void OnDrainNotice(const Link& link);
+  // `first`: for this connection.
+  void OnDrainNotice(const Link& link, bool first);
   // Home loop. Stops using the current link for new calls. Returns false if there is none.
   bool Retire(const Activity& activity) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns false if `link` is not retired.
@@ -445,6 +452,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   std::shared_ptr<Link> shared_link_ ABSL_GUARDED_BY(mutex_);  // of another Peer
   Aliases aliases_ ABSL_GUARDED_BY(mutex_);                    // they share link_
   std::vector<RetiredLink> retired_ ABSL_GUARDED_BY(mutex_);   // oldest first
+  LostLines lost_lines_ ABSL_GUARDED_BY(mutex_);               // until the next link
   Activity serving_ ABSL_GUARDED_BY(mutex_);                   // of link_, until our drain is over
   Proof proof_ ABSL_GUARDED_BY(mutex_);                        // of link_
   bool renewing_ ABSL_GUARDED_BY(mutex_) = false;              // the first attempt has not ended

@@ -77,18 +77,19 @@ void Peer::ReportDownTo(const Aliases& aliases, Link& link, const absl::Status& 
     const std::shared_ptr<Peer> alias = weak.lock();
     if (alias == nullptr) continue;
     // Post to the alias's home loop, so that this follows a ShareConnection that is still running there.
-    alias->home_.loop().Post(
-        [alias, down = link.shared_from_this(), why, activity = link.activity()] {
-          {
-            std::lock_guard lock(alias->mutex_);
-            if (alias->shared_link_ != down) return;
-            alias->shared_link_ = nullptr;
-            alias->state_ = ConnectionState::kConnecting;
-            alias->last_error_ = std::string(why.message());
-          }
-          alias->Report(PeerEvent::Kind::kDisconnected, *down, why, activity);
-          alias->Connect(false);
-        });
+    alias->home_.loop().Post([alias, down = link.shared_from_this(), why,
+                              activity = link.activity(), lost = LostLines::Of(link)] {
+      {
+        std::lock_guard lock(alias->mutex_);
+        if (alias->shared_link_ != down) return;
+        alias->shared_link_ = nullptr;
+        alias->lost_lines_ = lost;
+        alias->state_ = ConnectionState::kConnecting;
+        alias->last_error_ = std::string(why.message());
+      }
+      alias->Report(PeerEvent::Kind::kDisconnected, *down, why, activity);
+      alias->Connect(/*worked=*/down->peer_drain() != DrainScope::kNone);
+    });
   }
 }
 
@@ -108,14 +109,14 @@ std::vector<WaitingCall> Peer::TakeWaitersFor(const Link& link) {
 bool Peer::MayMove() const {
   const bool has_identity = link_ == nullptr || origin_.number != 0;
   return PeerDrain() != DrainScope::kNone && kind_ == Kind::kMember && has_identity &&
-         core_->MovesOnDrain();
+         core_->MovesOnDrain(Current()->asked_to_stay());
 }
 
-void Peer::OnDrainNotice(const Link& link) {
+void Peer::OnDrainNotice(const Link& link, bool first) {
   std::lock_guard lock(mutex_);
   if (Current().get() != &link || !MayMove()) return;
-  // Dial once without a call, unless the library's handlers still serve there.
-  demanded_ = demanded_ || link.peer_drain() == DrainScope::kAll;
+  // Dial once without a call, so that an idle client's next call finds a server that takes it.
+  demanded_ = demanded_ || first;
   home_.PostIfRunning([self = shared_from_this()] { self->Connect(/*worked=*/true); });
 }
 
@@ -129,6 +130,10 @@ bool Peer::SeeksSuccessor() const {
 bool Peer::HasOrderedCalls() const {
   std::lock_guard lock(mutex_);
   return Current() != nullptr && Current()->counters().ordered_requests.Get() != 0;
+}
+
+Peer::LostLines Peer::LostLines::Of(Link& link) {
+  return {link.caller().instance, link.session().UnfinishedLines()};
 }
 
 uint64_t Peer::NewestDrainingLink() const {

@@ -4,6 +4,7 @@
 #include <boost/asio/bind_cancellation_slot.hpp>
 
 #include "grid/peer_group.h"
+#include "grid/testing/host_clock.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid {
@@ -46,7 +47,7 @@ TEST_F(SelfCallsTest, DeadlinesAndCancellation_ReachTheHandler) {
   EXPECT_EQ(record(0).hangs_cancelled, 2);
 }
 
-TEST_F(SelfCallsTest, AStream_WorksBothWays_AndOutlastsItsPings) {
+TEST_F(SelfCallsTest, AStream_WorksBothWays_AndOutlastsSilence) {
   MakeAndStart();
   Stream stream = cluster().Peer(0, 0).OpenStream(kStreamEcho, {}, {.has_input = true}).value();
   for (const std::string& message : {std::string("one"), std::string(300'000, 'x')}) {
@@ -58,6 +59,36 @@ TEST_F(SelfCallsTest, AStream_WorksBothWays_AndOutlastsItsPings) {
     ASSERT_TRUE(written.done() && read.done());
     EXPECT_TRUE(read.value().value().value().text() == message);
   }
+}
+
+TEST_F(SelfCallsTest, AStreamAndACall_SurviveAPauseOfTheProcess) {
+  std::shared_ptr<testing::HostClock> clock;
+  Make({.nodes = 1, .adjust = [&](int, ManagerOptions& options) {
+          options.clock = clock =
+              std::make_shared<testing::HostClock>(options.clock, 1.0, Duration(0));
+        }});
+  ASSERT_TRUE(cluster().Start(0).ok());
+  Stream stream = cluster().Peer(0, 0).OpenStream(kStreamEcho, {}, {.has_input = true}).value();
+  ReplyProbe call;
+  cluster().Peer(0, 0).Request(kHang, {}, {.timeout = minutes(600)}, call.Handler());
+  for (const Duration pause :
+       {Duration(seconds(22)), Duration(seconds(65)), Duration(minutes(90))}) {
+    cluster().RunFor(seconds(1));
+    clock->SetSuspended(true);
+    cluster().RunFor(pause);
+    clock->SetSuspended(false);
+    cluster().RunFor(seconds(1));
+    testing::Probe<absl::Status> written;
+    testing::Probe<ReadResult> read;
+    stream.Write(AsBytes("one"), written.Handler());
+    stream.Read(read.Handler());
+    cluster().RunFor(seconds(1));
+    ASSERT_EQ(written.value(), absl::OkStatus());
+    EXPECT_EQ(read.value().value().value().text(), "one");
+    EXPECT_FALSE(call.done());
+  }
+  EXPECT_EQ(Stats(0, 0).connects, 1u);
+  cluster().Stop(0);
 }
 
 TEST_F(SelfCallsTest, InterceptorsSeeThemAtBothEnds) {

@@ -18,6 +18,7 @@
 #include "grid/authenticator.h"
 #include "grid/peer_group.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 #include "tests/scenario/run_seeds.h"
@@ -83,23 +84,38 @@ struct Server {
   testing::TempFile tokens{"clients"};
 };
 
+struct ServerSettings {
+  bool watches = false;
+  milliseconds drain_delay{0};
+  std::optional<bool> keep_clients_on_drain = {};
+
+  bool keeps_clients() const {
+    return keep_clients_on_drain.value_or(watches && drain_delay.count() == 0);
+  }
+};
+
 struct Client {
   std::optional<bool> move_on_drain = {};
   bool watches = false, named = false, has_group = false, stopping = false;
+  bool has_abandoned = false;  // an ordered call
   std::optional<PeerGroup> group = {};
   PeerWatch watch = {};
   std::map<std::string, std::string> events = {};  // by host: C, R and D
   uint64_t dials_while_connected = 0;
+  uint64_t kept_connection = 0;  // the last one that was seen without a drain
   TimePoint unblocked_since = TimePoint::max();
 
-  bool moves() const { return move_on_drain.value_or(!watches); }
+  bool moves(const ServerSettings& server) const {
+    return move_on_drain.value_or(!watches && !server.keeps_clients());
+  }
 };
 
 // The first nodes are servers, and the others clients, which have only kFront as a peer at first.
 class Service {
  public:
-  Service(uint64_t seed, int servers, std::vector<Client> clients, bool same_names = false)
-      : servers_(static_cast<size_t>(servers)), clients_(std::move(clients)) {
+  Service(uint64_t seed, int servers, std::vector<Client> clients, ServerSettings settings = {},
+          bool same_names = false)
+      : settings_(settings), servers_(static_cast<size_t>(servers)), clients_(std::move(clients)) {
     testing::ClusterOptions options{
         .nodes = servers + static_cast<int>(clients_.size()), .seed = seed, .add_peers = false};
     if (seed % 5 == 0) options.network.max_latency = milliseconds(20);
@@ -130,7 +146,8 @@ class Service {
     cluster().manager(node).Drain(limit, [&server] { server.drained = true; });
   }
 
-  Work& Issue(Form form, int from, Duration takes, const std::string& host = kFront) {
+  Work& Issue(Form form, int from, Duration takes, const std::string& host = kFront,
+              milliseconds timeout = {}) {
     const int number = static_cast<int>(works_.size());
     Work& work = works_.emplace_back(form, from, takes, cluster().Now(), host);
     Manager& manager = cluster().manager(from);
@@ -140,7 +157,8 @@ class Service {
     if (form == Form::kUnordered || form == Form::kInOrder) {
       (form == Form::kUnordered ? kCall : kOrdered)
           .Call(manager.Connection(host), number,
-                {.wait_for_ready = true, .retry = {.attempts = 10}}, std::move(done));
+                {.timeout = timeout, .wait_for_ready = true, .retry = {.attempts = 10}},
+                std::move(done));
       return work;
     }
     auto stream = form == Form::kStream
@@ -159,9 +177,17 @@ class Service {
  protected:
   void End(Work& work, const absl::Status& result) {
     work.result = result;
-    const auto limit = drain_limits_.find(work.process);
-    work.cancelled =
-        work.cancelled || (limit != drain_limits_.end() && cluster().Now() >= limit->second);
+    work.cancelled = work.cancelled || HasReachedItsLimit(work.process);
+    if (work.form != Form::kInOrder) return;
+    // A success shows that the earlier calls of the line have ended.
+    Client& caller = client(work.client);
+    if (result.ok()) caller.has_abandoned = false;
+    if (!result.ok() && DeliveryOf(result) == Delivery::kMaybeExecuted) caller.has_abandoned = true;
+  }
+
+  bool HasReachedItsLimit(int process) {
+    const auto limit = drain_limits_.find(process);
+    return limit != drain_limits_.end() && cluster().Now() >= limit->second;
   }
 
   void Adjust(int node, bool same_names, ManagerOptions& options) {
@@ -173,6 +199,7 @@ class Service {
     if (node < servers()) {
       if (same_names) options.local = kFront;
       options.token = "members";
+      options.keep_clients_on_drain = settings_.keep_clients_on_drain;
       options.client_authenticator =
           *MakeFileAuthenticator({servers_[node].tokens.path(), options.clock, options.log, true});
       return;
@@ -203,11 +230,15 @@ class Service {
     server.program_calls.reset();
     server.drained = false;
     server.starts_at = TimePoint::max();
-    server.watch = manager.WatchPeers([this, &manager](const PeerEvent& event) {
-      if (event.kind == PeerEvent::Kind::kDisconnected &&
-          internal::CoreAccess::Of(manager)->IsRunning())
+    const auto core = internal::CoreAccess::Of(manager);
+    core->SetDrainDelay(settings_.drain_delay);
+    const auto note = [this, core = core.get()](const PeerEvent& event) {
+      if (event.kind == PeerEvent::Kind::kDisconnected && core->IsRunning())
         left_.insert(event.peer.host);
-    });
+    };
+    // The library's own form of a watch does not make a server keep its clients.
+    server.watch = settings_.watches ? manager.WatchPeers(note)
+                                     : core->WatchPeers(note, internal::PeerEvents::Guests::kWith);
   }
 
   void SetUpClient(Client& client, Manager& manager) {
@@ -237,13 +268,16 @@ class Service {
           other.starts == 0)
         continue;
       EXPECT_LT(static_cast<int>(i), number) << "an ordered call was overtaken";
-      EXPECT_TRUE(other.finished || other.result.has_value())
+      // The end of a drain closes the connection, and so ends the line.
+      EXPECT_TRUE(other.finished || HasReachedItsLimit(other.process) ||
+                  client(other.client).stopping)
           << "the ordered call " << i << " still runs at the start of " << number;
     }
     co_await cluster().Sleep(work.takes);
     work.finished = true;
   }
 
+  const ServerSettings settings_;
   std::deque<Server> servers_;
   std::vector<Client> clients_;
   std::deque<Work> works_;
@@ -285,9 +319,18 @@ class GeneratedRun : public Service {
 
  private:
   GeneratedRun(uint64_t seed, testing::Random random)
-      : Service(seed, 1 + static_cast<int>(seed / 2 % 4), DrawClients(random), seed / 8 % 2 == 0),
+      : Service(seed, 1 + static_cast<int>(seed / 2 % 4), DrawClients(random), DrawSettings(seed),
+                seed / 8 % 2 == 0),
         random_(random.Next()) {
     faults_ = seed % 2 == 1;
+  }
+
+  static ServerSettings DrawSettings(uint64_t seed) {
+    testing::Random random(~seed);
+    ServerSettings settings{.watches = random.OneIn(2)};
+    if (random.OneIn(3)) settings.drain_delay = seconds(1);
+    if (random.OneIn(4)) settings.keep_clients_on_drain = random.OneIn(2);
+    return settings;
   }
 
   static std::vector<Client> DrawClients(testing::Random random) {
@@ -327,13 +370,17 @@ class GeneratedRun : public Service {
     if (draw < 45) {
       Issue(Form::kUnordered, from, UpTo(milliseconds(500)),
             grouped && draw < 10 ? cluster().name(server) : kFront);
-    } else if (draw < 52) {
+    } else if (draw < 50) {
       Issue(Form::kInOrder, from, UpTo(milliseconds(400)));
+    } else if (draw < 52) {
+      // Its caller abandons it, and its handler runs on.
+      Issue(Form::kInOrder, from, seconds(1) + UpTo(seconds(2)), kFront, milliseconds(300))
+          .cancelled = true;
     } else if (draw < 67) {
       Issue(grouped && draw < 60 ? Form::kGroupStream : Form::kStream, from, UpTo(seconds(12)));
     } else if (draw < 72 && !works_.empty()) {
       Work& work = works_[works_.size() - 1 - random_.Below(std::min<size_t>(works_.size(), 5))];
-      if (work.form == Form::kInOrder || work.result.has_value()) return;
+      if (work.result.has_value()) return;
       work.cancelled = true;
       work.stream ? work.stream->Cancel() : work.signal.emit(asio::cancellation_type::terminal);
     } else if (draw < 90 && cluster().running(server)) {
@@ -459,7 +506,9 @@ class GeneratedRun : public Service {
     };
     const bool blocked = balanced_.empty() ||
                          !std::ranges::all_of(balanced_, [&](int to) { return IsHealthy(to); }) ||
-                         std::ranges::any_of(works_, runs_in_order) || !client(node).moves();
+                         std::ranges::any_of(works_, runs_in_order) || client(node).has_abandoned ||
+                         !client(node).moves(settings_);
+    CheckStays(node);
     TimePoint& since = client(node).unblocked_since;
     since = blocked ? TimePoint::max() : std::min(since, cluster().Now());
     // Redial, handshake and request. After a fault, the server may refuse one dial as a duplicate.
@@ -470,6 +519,21 @@ class GeneratedRun : public Service {
           << "work of client " << node << " has waited since "
           << (work.issued - began_) / milliseconds(1) << " ms";
     }
+  }
+
+  // A server that keeps its clients is their only one while the connection from before its drain lasts.
+  void CheckStays(int node) {
+    if (client(node).move_on_drain == true || !settings_.keeps_clients()) return;
+    const Manager& manager = cluster().manager(node);
+    const auto peer = internal::CoreAccess::Of(manager)->FindCaller(kFront);
+    const uint64_t current = peer->Remote()->connection;
+    uint64_t& kept = client(node).kept_connection;
+    const std::vector<Caller> all = manager.Connections();
+    if (!faults_ && !client(node).has_group &&
+        std::ranges::count(all, kept, &Caller::connection) != 0) {
+      EXPECT_EQ(current, kept) << "client " << node << " has moved";
+    }
+    if (!peer->drains()) kept = current;
   }
 
   void CheckConnections(int at_most) {
@@ -497,7 +561,7 @@ class GeneratedRun : public Service {
       for (const auto& [host, events] : client.events)
         EXPECT_THAT(events, ::testing::MatchesRegex("C(D[CR])*D?"));
     }
-    // A connection gets one notice of a full drain.
+    // An idle client dials once for each connection.
     const int idle = cluster().size() - 1;
     EXPECT_LE(client(idle).dials_while_connected, cluster().manager(idle).Stats().total.connects);
   }
@@ -514,10 +578,10 @@ TEST(RollingRestart, GeneratedRunsKeepTheRules) { RunSeeds<GeneratedRun>(48); }
 // Nodes 0 and 1 are servers. Node 2 holds up the drain of node 0, and node 3 is the client under test.
 class DrainingServer : public ::testing::Test {
  protected:
-  void Make(Client client) {
+  void Make(Client client, ServerSettings settings = {}) {
     std::vector<Client> clients(1);
     clients.push_back(std::move(client));
-    service_.emplace(1, 2, std::move(clients));
+    service_.emplace(1, 2, std::move(clients), settings);
     for (const int node : {0, 1, 2}) service_->Start(node);
     service_->Balance({0});
     service_->Issue(Form::kStream, 2, minutes(1));
@@ -528,6 +592,26 @@ class DrainingServer : public ::testing::Test {
     service_->Drain(0, minutes(2));
     Run();
   }
+  void DrainProgram() {
+    internal::CoreAccess::Of(cluster().manager(0))->DrainProgram();
+    Run();
+  }
+  // Connects the client under test to node 0, and then lets the address lead to node 1.
+  void Connect() {
+    service_->Start(3);
+    Run();
+    service_->Balance({1});
+  }
+  // Whether a new call of the client reaches node 1 while node 0 drains.
+  bool Moves() {
+    const Work& call = service_->Issue(Form::kUnordered, 3, seconds(0));
+    Run();
+    return call.server == 1;
+  }
+  Work& Write(Duration takes, milliseconds timeout = {}) {
+    return service_->Issue(Form::kInOrder, 3, takes, kFront, timeout);
+  }
+  uint64_t dials() { return service_->client(3).dials_while_connected; }
   testing::Cluster& cluster() { return service_->cluster(); }
 
   std::optional<Service> service_;
@@ -566,6 +650,164 @@ TEST_F(DrainingServer, AClientThatWatchesItsPeersStays) {
   cluster().RunFor(seconds(61));
   EXPECT_EQ(call.server, 1);  // only after the drain
   EXPECT_EQ(service_->client(3).dials_while_connected, 0u);
+}
+
+TEST_F(DrainingServer,
+       AServerThatWatchesItsPeersKeepsItsClients_UnlessADelayOrAnOptionSaysOtherwise) {
+  struct Case {
+    ServerSettings server;
+    std::optional<bool> move_on_drain;
+    bool moves;
+  };
+  const std::vector<Case> cases = {
+      {{}, {}, true},
+      {{.watches = true}, {}, false},
+      {{.watches = true}, true, true},
+      {{.watches = true, .drain_delay = seconds(1)}, {}, true},
+      {{.watches = true, .keep_clients_on_drain = false}, {}, true},
+      {{.drain_delay = seconds(1), .keep_clients_on_drain = true}, {}, false}};
+  for (size_t i = 0; i < 2 * cases.size(); ++i) {
+    SCOPED_TRACE(i);
+    const Case& one = cases[i / 2];
+    Make({.move_on_drain = one.move_on_drain}, one.server);
+    Connect();
+    if (i % 2 == 1) DrainProgram();
+    Drain();
+    EXPECT_EQ(Moves(), one.moves);
+    EXPECT_EQ(dials() != 0, one.moves);
+    EXPECT_FALSE(cluster().manager(3).Stats().total.drops.contains("unexpected-op"));
+  }
+}
+
+TEST_F(DrainingServer, AWatchThatBeginsAfterTheHandshakeKeepsTheClient) {
+  Make({});
+  Connect();
+  const PeerWatch watch = cluster().manager(0).WatchPeers([](const PeerEvent&) {});
+  Drain();
+  EXPECT_FALSE(Moves());
+}
+
+TEST_F(DrainingServer, AClientThatConnectsDuringTheDrainIsNotKept) {
+  Make({}, {.watches = true});
+  DrainProgram();
+  Connect();
+  Drain();
+  EXPECT_TRUE(Moves());
+}
+
+TEST_F(DrainingServer, AnAbandonedOrderedCallIsNotOvertaken) {
+  for (const std::string end : {"timeout", "cancellation", "reset"}) {
+    SCOPED_TRACE(end);
+    Make({.move_on_drain = true});
+    service_->Start(3);
+    Run();
+    Work& slow = Write(seconds(30), end == "timeout" ? seconds(1) : seconds(0));
+    Run();
+    if (end == "cancellation") slow.signal.emit(asio::cancellation_type::terminal);
+    if (end == "reset") cluster().Sever(3, 0);
+    Run();
+    ASSERT_EQ(DeliveryOf(slow.result.value()), Delivery::kMaybeExecuted);
+    service_->Balance({1});
+    Drain();
+    const Work& next = Write(seconds(0));
+    Run();
+    EXPECT_EQ(next.starts, 0);
+    cluster().RunFor(seconds(50));
+    EXPECT_TRUE(slow.finished);
+    EXPECT_EQ(next.server, 1);
+  }
+}
+
+TEST_F(DrainingServer, ALaterSuccessInTheLineOfAnAbandonedCallLetsTheClientMove) {
+  Make({});
+  Connect();
+  Write(seconds(2), seconds(1));
+  const Work& next = Write(seconds(1));
+  cluster().RunFor(seconds(5));
+  ASSERT_EQ(next.result, absl::OkStatus());
+  Drain();
+  EXPECT_TRUE(Moves());
+}
+
+TEST_F(DrainingServer, AnEarlierSuccessOrOneInAnotherLineDoesNot) {
+  Make({});
+  Connect();
+  const Work& earlier = Write(seconds(2));
+  Write(seconds(1), seconds(1));
+  const Work& other = service_->Issue(Form::kUnordered, 3, seconds(2));
+  Run();
+  ASSERT_TRUE(earlier.result.value().ok() && other.result.value().ok());
+  Drain();
+  EXPECT_FALSE(Moves());
+}
+
+TEST_F(DrainingServer, AnOrderedCallThatWasNotSentDoesNotKeepTheClient) {
+  Make({});
+  Connect();
+  const Work& unsent = Write(seconds(0), milliseconds(-1));
+  Run();
+  ASSERT_EQ(DeliveryOf(unsent.result.value()), Delivery::kNotSent);
+  Drain();
+  EXPECT_TRUE(Moves());
+}
+
+TEST_F(DrainingServer, DialsThatLeadBackToItSlowDown_UntilACallWaitsOrTheConnectionEnds) {
+  for (const bool waits : {false, true}) {
+    Make({});
+    service_->Start(3);
+    Run();
+    Drain();
+    const Connection server = cluster().manager(3).Connection(kFront);
+    const auto fail_calls_for = [&](Duration time) {
+      for (const TimePoint end = cluster().Now() + time; cluster().Now() < end;) {
+        kCall.Call(server, 0, {},
+                   [](const absl::StatusOr<int>& reply) { EXPECT_FALSE(reply.ok()); });
+        cluster().RunFor(milliseconds(100));
+      }
+    };
+    fail_calls_for(seconds(30));
+    EXPECT_LE(dials(), 10u);
+    // Begin right after a dial, when the next one is farthest away.
+    for (const uint64_t before = dials(); dials() == before;) fail_calls_for(milliseconds(100));
+    service_->Balance({1});
+    if (waits) {
+      EXPECT_TRUE(Moves());
+    } else {
+      cluster().Stop(0);
+      cluster().RunFor(milliseconds(100));
+      EXPECT_EQ(server.state(), ConnectionState::kConnected);
+    }
+  }
+}
+
+TEST_F(DrainingServer, AnIdleClientDialsOnce_AtTheFirstNoticeOfANode) {
+  for (const int next : {0, 1}) {
+    Make({});
+    Connect();
+    service_->Balance({next});
+    DrainProgram();
+    EXPECT_EQ(cluster().manager(3).Connections().size(), next == 0 ? 1u : 2u);
+    Drain();
+    EXPECT_EQ(dials(), 1u);
+  }
+}
+
+TEST_F(DrainingServer, ItClosesItsListenerOnlyWithADrainDelay_AndWithoutMembers) {
+  for (const std::string kind : {"no delay", "delay", "listed peer", "allow_join"}) {
+    SCOPED_TRACE(kind);
+    Make({});
+    Manager& server = cluster().manager(0);
+    internal::CoreAccess::Of(server)->SetDrainDelay(seconds(kind == "no delay" ? 0 : 1),
+                                                    kind == "allow_join");
+    if (kind == "listed peer") {
+      ASSERT_TRUE(server.AddPeer("http://absent:9000").ok());
+    }
+    Drain();
+    service_->Start(3);
+    Run();
+    EXPECT_EQ(server.Connections().size(), kind == "delay" ? 1u : 2u);
+    EXPECT_EQ(server.Stats().total.incoming_streams, 1u);
+  }
 }
 
 TEST_F(DrainingServer, TheCallOfANewClientWaits_AndItsTimeoutNamesTheDrain) {

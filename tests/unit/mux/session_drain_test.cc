@@ -46,6 +46,21 @@ TEST_F(SessionDrain, IsAnnouncedOnceWithItsDeadline) {
   EXPECT_TRUE(Sent().empty());
 }
 
+// Older peers skip a key that they don't know, but count another Seq or flag as an error.
+TEST_F(SessionDrain, TheRequestToStayIsOnlyAKeyOfTheUsualNotice) {
+  session().DrainProgram(/*stay=*/true);
+  session().Drain(now_ + 30s, now_, /*stay=*/true);
+  const auto sent = Sent();
+  ASSERT_EQ(sent.size(), 2u);
+  EXPECT_EQ(sent[0].seq, 2u);
+  EXPECT_EQ(sent[1].seq, 0u);
+  for (const SentMessage& notice : sent) {
+    EXPECT_EQ(notice.op, Op::kDisconnect);
+    EXPECT_EQ(notice.flags, kFlagCrc | kFlagExtended);
+    EXPECT_NE(notice.bytes.find("\x81\x17\xc3"), std::string::npos);
+  }
+}
+
 TEST_F(SessionDrain, WithoutTheExtension_NotAByteIsSent) {
   Restart(WithGoaway(0));
   Drain();

@@ -316,7 +316,7 @@ class TestHost final : public SessionHost {
     }
     ADD_FAILURE() << "a request that is not running was told of a drain";
   }
-  void OnPeerDraining(DrainScope) override { ++peer_drainings; }
+  void OnPeerDraining(DrainScope, bool) override { ++peer_drainings; }
   StreamSink* OnStream(const HandlerEntry& entry, const InboundStream& stream) override {
     if (mode == Mode::kRefuse) return nullptr;
     if (on_meta) on_meta(stream.meta);

@@ -69,6 +69,18 @@ TEST_F(SessionKeepAlive, ConnectionWithPongs_Stays) {
   EXPECT_EQ(end_->DroppedInAll(), 0u);
 }
 
+TEST_F(SessionKeepAlive, ASessionThatIsBothEnds_OutlastsAnySilence) {
+  for (const bool relays : {false, true}) {
+    SessionConfig config = test::TestConfig();
+    config.to_self = !relays;
+    config.relays = relays;
+    Restart(config);
+    Advance(10min);
+    EXPECT_TRUE(host().ends.empty());
+    EXPECT_EQ(Sent().empty(), !relays);
+  }
+}
+
 TEST_F(SessionKeepAlive, NoPongForTwoIntervals_EndsTheConnection) {
   // Whenever the last pong came, between pings or right after one.
   for (const Duration delay : {Duration(0), Duration(1ms), Duration(4s), Duration(9'999ms)}) {
