@@ -97,7 +97,7 @@ struct ServerSettings {
 struct Client {
   std::optional<bool> move_on_drain = {};
   bool watches = false, named = false, has_group = false, stopping = false;
-  bool has_abandoned = false;  // an ordered call
+  std::optional<TimePoint> abandoned = {};  // when the newest abandoned ordered call was issued
   std::optional<PeerGroup> group = {};
   PeerWatch watch = {};
   std::map<std::string, std::string> events = {};  // by host: C, R and D
@@ -180,9 +180,10 @@ class Service {
     work.cancelled = work.cancelled || HasReachedItsLimit(work.process);
     if (work.form != Form::kInOrder) return;
     // A success shows that the earlier calls of the line have ended.
-    Client& caller = client(work.client);
-    if (result.ok()) caller.has_abandoned = false;
-    if (!result.ok() && DeliveryOf(result) == Delivery::kMaybeExecuted) caller.has_abandoned = true;
+    std::optional<TimePoint>& abandoned = client(work.client).abandoned;
+    if (result.ok() && abandoned < work.issued) abandoned.reset();
+    if (!result.ok() && DeliveryOf(result) == Delivery::kMaybeExecuted)
+      abandoned = std::max(abandoned, std::optional(work.issued));
   }
 
   bool HasReachedItsLimit(int process) {
@@ -506,7 +507,7 @@ class GeneratedRun : public Service {
     };
     const bool blocked = balanced_.empty() ||
                          !std::ranges::all_of(balanced_, [&](int to) { return IsHealthy(to); }) ||
-                         std::ranges::any_of(works_, runs_in_order) || client(node).has_abandoned ||
+                         std::ranges::any_of(works_, runs_in_order) || client(node).abandoned ||
                          !client(node).moves(settings_);
     CheckStays(node);
     TimePoint& since = client(node).unblocked_since;
