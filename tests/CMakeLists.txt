@@ -24,13 +24,13 @@ take_core(unit_sources "unit/(auth|base|handlers|mux|runtime|serialization|testi
 grid_join(core_sources core_unit_mux tests/unit/mux/)
 grid_join(core_sources core_unit_serialization tests/unit/serialization/)
 grid_join(core_sources core_unit)
-grid_gtest(core_unit_tests CORE SHARDS 1 TIMEOUT 600 SOURCES ${core_sources} LABELS unit)
+grid_gtest(core_unit_tests CORE SHARDS 1 TIMEOUT 1800 SOURCES ${core_sources} LABELS unit)
 grid_join(unit_sources unit_actor tests/unit/actor/)
 grid_join(unit_sources unit_tools "tests/unit/(docs|json|protoc|tools)/")
 grid_join(unit_sources unit_cluster)
-grid_gtest(unit_tests SHARDS 2 TIMEOUT 600 SAMPLE 10 SOURCES ${unit_sources} LABELS unit)
+grid_gtest(unit_tests SHARDS 2 TIMEOUT 1800 SAMPLE 10 SOURCES ${unit_sources} LABELS unit)
 
-grid_gtest(page_size_tests CORE SHARDS 1 TIMEOUT 60 SOURCES unit/serialization/page_sizes.cc LABELS unit)
+grid_gtest(page_size_tests CORE SHARDS 1 TIMEOUT 600 SOURCES unit/serialization/page_sizes.cc LABELS unit)
 target_link_options(page_size_tests PRIVATE LINKER:--wrap=sysconf,--wrap=madvise)
 
 grid_glob(scenario_sources scenario/*_test.cc)
@@ -38,16 +38,16 @@ take_core(scenario_sources "scenario/(calls|connections)")
 list(APPEND core_sources scenario/scenario.cc)
 list(APPEND scenario_sources scenario/scenario.cc)
 grid_join(core_sources core_scenario)
-grid_gtest(core_scenario_tests CORE SHARDS 2 TIMEOUT 1200 SOURCES ${core_sources} LABELS scenario)
+grid_gtest(core_scenario_tests CORE SHARDS 2 TIMEOUT 2400 SOURCES ${core_sources} LABELS scenario)
 grid_join(scenario_sources scenario_actors tests/scenario/actors/)
 grid_join(scenario_sources scenario_cluster)
-grid_gtest(scenario_tests SHARDS 4 TIMEOUT 1200 SAMPLE 5 SOURCES ${scenario_sources} LABELS scenario)
+grid_gtest(scenario_tests SHARDS 4 TIMEOUT 2400 SAMPLE 5 SOURCES ${scenario_sources} LABELS scenario)
 
 # Generated workloads, for handlers, peer groups, links and memory. They compute, so they are optimised.
 grid_glob(load_sources load/*.cc)
 grid_program(load_tests SOURCES ${load_sources} LINK check_invariants grid_testing_core grid_rpc GTest::gmock_main)
 foreach(subject Handlers PeerGroups Links Bytes)
-  add_test(NAME load_${subject} COMMAND load_tests --gtest_filter=GeneratedLoad.${subject})
+  grid_computing_test(load_${subject} load_tests --gtest_filter=GeneratedLoad.${subject})
   set_tests_properties(load_${subject} PROPERTIES TIMEOUT 3600 LABELS "load;core" COST 500)
   grid_sample_seeds(load_${subject} 10)
 endforeach()
@@ -97,7 +97,7 @@ if(TARGET grid::protoc-gen-grid)
     interface_messages interfaces/awkward.proto interfaces/no-package.proto interfaces/common/all.proto
     interfaces/common/types.proto interfaces/record.proto IMPORT_DIRS interfaces
   )
-  grid_gtest(interface_tests SHARDS 1 TIMEOUT 60 SOURCES interfaces/interfaces_test.cc interfaces/json_test.cc
+  grid_gtest(interface_tests SHARDS 1 TIMEOUT 600 SOURCES interfaces/interfaces_test.cc interfaces/json_test.cc
              LABELS scenario)
   target_link_libraries(interface_tests PRIVATE interface_messages)
 endif()
@@ -186,7 +186,7 @@ add_test(
 add_test(
   NAME compile_fail
   COMMAND
-    "${CMAKE_CURRENT_SOURCE_DIR}/compile_fail/run" "${CMAKE_CXX_COMPILER}"
+    nice "${CMAKE_CURRENT_SOURCE_DIR}/compile_fail/run" "${CMAKE_CXX_COMPILER}"
     "-I${PROJECT_SOURCE_DIR}" -isystem "${MsgpackCxx_INCLUDE_DIR}"
 )
 set_tests_properties(
@@ -200,23 +200,23 @@ if(GRID_TEST_INSTALL)
   add_test(
     NAME install_test
     COMMAND
-      "${CMAKE_CURRENT_SOURCE_DIR}/consumer/run" "${PROJECT_BINARY_DIR}"
+      nice "${CMAKE_CURRENT_SOURCE_DIR}/consumer/run" "${PROJECT_BINARY_DIR}"
       "${CMAKE_CURRENT_BINARY_DIR}/consumer" "${CMAKE_CXX_COMPILER}"
   )
   add_test(
     NAME subproject_test
     COMMAND
-      "${CMAKE_CURRENT_SOURCE_DIR}/consumer/subproject/run" "${CMAKE_CURRENT_BINARY_DIR}/subproject"
+      nice "${CMAKE_CURRENT_SOURCE_DIR}/consumer/subproject/run" "${CMAKE_CURRENT_BINARY_DIR}/subproject"
       "${CMAKE_CXX_COMPILER}"
   )
   add_test(
     NAME package_test
     COMMAND
-      "${CMAKE_CURRENT_SOURCE_DIR}/consumer/packages" "${PROJECT_BINARY_DIR}"
+      nice "${CMAKE_CURRENT_SOURCE_DIR}/consumer/packages" "${PROJECT_BINARY_DIR}"
       "${CMAKE_CURRENT_BINARY_DIR}/packages" "${CMAKE_CXX_COMPILER}"
   )
   set_tests_properties(
-    install_test subproject_test package_test PROPERTIES LABELS install TIMEOUT 1200
+    install_test subproject_test package_test PROPERTIES LABELS install TIMEOUT 2400
   )
   # First: it compiles, while others wait.
   set_tests_properties(install_test PROPERTIES COST 1000)

@@ -34,7 +34,9 @@ set(grid_library_headers <tools/cmake/asio_config.h> ${grid_common_headers})
 # Examples and plugins are small, so parsing grid's own headers would take most of their time.
 set(grid_example_headers ${grid_common_headers} <grid/node.h> <handlers/single_handler.h>)
 set(grid_plugin_headers <grid/plugin.h> <handlers/single_handler.h>)
-set(grid_test_headers ${grid_common_headers} <boost/json.hpp> <gmock/gmock.h>)
+# Only headers of the core, because its tests use names that the cluster layers have too.
+set(grid_test_headers ${grid_common_headers} <boost/json.hpp> <gmock/gmock.h> <grid/manager.h>
+                      <handlers/single_handler.h> <handlers/stream_handler.h>)
 # Not CLI11: its global validators are compiled into every object that sees them, 4 s each.
 set(grid_program_headers ${grid_common_headers} <boost/json.hpp>)
 

@@ -183,6 +183,24 @@ function(grid_sample_seeds test seeds)
   endif()
 endfunction()
 
+# grid_live_test(<test> <target>): a test in real time, which mostly waits. Such tests start first. At most
+# two for each core run at once, so that they keep their leases and timeouts.
+function(grid_live_test test target)
+  add_test(NAME ${test} COMMAND ${target})
+  set_property(GLOBAL APPEND PROPERTY grid_live_tests ${test})
+  get_property(tests GLOBAL PROPERTY grid_live_tests)
+  list(LENGTH tests count)
+  cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
+  math(EXPR lane "${count} % (2 * ${cores})")
+  set_tests_properties(${test} PROPERTIES RESOURCE_LOCK live_${lane} COST 900)
+endfunction()
+
+# grid_computing_test(<test> <target> [<argument>...]): a test that never waits. It gets the CPU time that
+# the live tests leave.
+function(grid_computing_test test target)
+  add_test(NAME ${test} COMMAND nice ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:${target}> ${ARGN})
+endfunction()
+
 # grid_gtest(<name> SHARDS <n> TIMEOUT <seconds> SOURCES <file>... [LABELS <label>...] [EXCEPT <pattern>] [CORE]
 #            [SAMPLE <seeds>]):
 # one test binary, which ctest runs as <n> parts side by side, without the tests that match the pattern.
@@ -198,11 +216,12 @@ function(grid_gtest name)
   add_executable(${name} ${sources})
   # Link the library's objects, which come before the tests' own. The linker keeps the first copy of an inline
   # function, and the copies of the tests are not optimized.
+  target_link_libraries(${name} PRIVATE grid_core grid_testing_core)
   if(arg_CORE)
-    target_link_libraries(${name} PRIVATE grid_core grid_testing_core grid_rpc)
+    target_link_libraries(${name} PRIVATE grid_rpc)
     list(APPEND arg_LABELS core)
   else()
-    target_link_libraries(${name} PRIVATE grid_core grid_cluster grid_testing grid_tools)
+    target_link_libraries(${name} PRIVATE grid_cluster grid_testing grid_tools)
   endif()
   if(NOT "live" IN_LIST arg_LABELS)
     target_link_libraries(${name} PRIVATE check_invariants)
@@ -216,7 +235,11 @@ function(grid_gtest name)
       math(EXPR number "${shard} + 1")
       set(test ${name}_${number}_of_${arg_SHARDS})
     endif()
-    add_test(NAME ${test} COMMAND ${name})
+    if("live" IN_LIST arg_LABELS)
+      grid_live_test(${test} ${name})
+    else()
+      grid_computing_test(${test} ${name})
+    endif()
     # Brief: what failed stands in the log, without the hundreds that passed.
     set_tests_properties(
       ${test}
