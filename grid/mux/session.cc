@@ -65,7 +65,7 @@ Session::Session(const SessionConfig& config, const HandlerTable& handlers, Buff
   counters_.relays = config.relays;
   prune_timer_.kind = kPrune;
   ping_timer_.kind = kPing;
-  if (!config.to_self) wheel_.Set(&ping_timer_, keepalive_.next_ping());
+  wheel_.Set(&ping_timer_, keepalive_.next_ping());
 }
 
 Session::~Session() = default;
@@ -311,8 +311,8 @@ WireTime Session::WallAt(TimePoint at) const {
 }
 
 void Session::OnPingTimer() {
-  // Ping a relay only for its statistics, because it can't die.
-  if (config_.relays) keepalive_.OnAlive(now_);
+  // Ping our own session only for its statistics, because it can't die.
+  if (config_.is_both_ends()) keepalive_.OnAlive(now_);
   if (now_ >= keepalive_.dead_at())
     return Fail(SessionEnd::kPingTimeout, "nothing was received for two ping intervals");
   if (now_ >= keepalive_.next_ping()) SendPing();

@@ -202,10 +202,14 @@ bool Session::AdmitPayload(const Message& message, Drop late) {
 void Session::AwaitMore(Reassembly::Partial* partial) {
   switch (partial->op) {
     case Op::kRequest:
-    case Op::kConnectMux:
-      // Without a deadline it may take as long as it goes on.
-      return wheel_.Set(&partial->timer,
-                        std::min(partial->deadline, now_ + config_.default_timeout));
+    case Op::kConnectMux: {
+      // Without a deadline it may take as long as it goes on. Our own fragments always go on.
+      const TimePoint silent =
+          config_.is_both_ends() ? TimePoint::max() : now_ + config_.default_timeout;
+      const TimePoint until = std::min(partial->deadline, silent);
+      if (until != TimePoint::max()) wheel_.Set(&partial->timer, until);
+      return;
+    }
     case Op::kMuxClientMsg:
     case Op::kMuxServerMsg: {
       const bool to_handler = partial->op == Op::kMuxClientMsg;

@@ -60,7 +60,7 @@ absl::Status ManagerCore::ServeUntilSignal(const ServiceSteps& steps) {
 
 void ManagerCore::SetDrainDelay(std::chrono::milliseconds delay, bool admits_members) {
   drain_delay_ = delay;
-  admits_members_ = admits_members;
+  if (admits_members) admits_members_ = true;  // Serve may be given the manager of a node
 }
 
 bool ManagerCore::ServesOnlyClients() const {

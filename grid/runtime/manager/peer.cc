@@ -294,8 +294,7 @@ void Peer::Install(Established established) {
                                     std::move(established.activity));
       context_.links.Add(config.key, link);
       link_ = link;
-      const LostLines lost = std::exchange(lost_lines_, {});
-      if (lost.instance == established.instance) link->session().TakeOverLines(lost.lines);
+      std::exchange(lost_lines_, {}).PassTo(*link);
       if (established.place != nullptr) place_ = std::move(established.place);
       if (place_ == nullptr) place_ = core_->placement()->Take(LoopPlacement::kMayDial);
       if (!is_self()) place_->Set(loop.index(), LoopPlacement::kConnection);

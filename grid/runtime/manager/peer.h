@@ -322,7 +322,10 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   };
   // Session::UnfinishedLines of a lost link. They still hold up a move if its process is reached again.
   struct LostLines {
-    static LostLines Of(Link& link);  // on the link's loop
+    // Both run on the link's loop.
+    static LostLines Of(Link& link);
+    void PassTo(Link& link) const;
+
     InstanceId instance{};
     std::vector<uint64_t> lines;
   };

@@ -40,7 +40,9 @@ bool Peer::ShareConnection(const std::optional<InstanceId>& instance) {
     dial_error_ = absl::OkStatus();
     // Report under the lock, so that the event of a Shutdown on another thread follows this one.
     Report(PeerEvent::Kind::kConnected, *link, absl::OkStatus(), activity);
-    link->PostFunction([link, activity, waiting = TakeWaitersFor(*link)]() mutable {
+    link->PostFunction([link, activity, waiting = TakeWaitersFor(*link),
+                        lost = std::exchange(lost_lines_, {})]() mutable {
+      lost.PassTo(*link);
       for (Waiter& waiter : waiting) waiter.ready(link);
     });
     lock.unlock();
@@ -134,6 +136,10 @@ bool Peer::HasOrderedCalls() const {
 
 Peer::LostLines Peer::LostLines::Of(Link& link) {
   return {link.caller().instance, link.session().UnfinishedLines()};
+}
+
+void Peer::LostLines::PassTo(Link& link) const {
+  if (instance == link.caller().instance) link.session().TakeOverLines(lines);
 }
 
 uint64_t Peer::NewestDrainingLink() const {

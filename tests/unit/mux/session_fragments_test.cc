@@ -107,6 +107,21 @@ TEST_F(SessionFragments, RequestWithoutADeadline_IsDroppedAtTheDefaultTimeout) {
   EXPECT_EQ(end_->Dropped(Drop::kLateFragment), 1u);
 }
 
+TEST_F(SessionFragments, StreamWithoutADeadline_AwaitsOurOwnFragmentsForAnyTime) {
+  for (const bool to_self : {false, true}) {
+    SessionConfig config = FragmentConfig();
+    config.to_self = to_self;
+    config.default_timeout = 5s;
+    Restart(config);
+    ReceiveFragment(
+        {.mux_id = 1, .handler = kStreamOne, .op = Op::kConnectMux, .payload = AsBytes("abc")}, 0,
+        true);
+    ASSERT_FALSE(session().Idle());
+    Advance(6s);
+    EXPECT_EQ(session().Idle(), !to_self);
+  }
+}
+
 TEST_F(SessionFragments, CancelledRequest_GivesThemUp) {
   ReceiveFragment(Request("abc"), 0, true);
   Receive({.mux_id = 1, .op = Op::kDisconnectServerMux});

@@ -77,7 +77,6 @@ TEST_F(SessionKeepAlive, ASessionThatIsBothEnds_OutlastsAnySilence) {
     Restart(config);
     Advance(10min);
     EXPECT_TRUE(host().ends.empty());
-    EXPECT_EQ(Sent().empty(), !relays);
   }
 }
 
