@@ -78,6 +78,9 @@ class ReceiveWindow {
     eager_ = true;
     round_start_ = now;
   }
+  // See MemoryShare::OpenUncountedWindow.
+  void MakeUncounted() { counted_ = false; }
+  bool counted() const { return counted_; }
   uint64_t BytesOfTwoMessages() const { return eager_ ? std::min(2 * last_bytes_, max_bytes_) : 0; }
 
   // Another message may come.
@@ -173,7 +176,7 @@ class ReceiveWindow {
   uint64_t stated_bytes_ = 0;
   uint64_t max_bytes_ = 0;
   uint64_t last_bytes_ = 0;  // of a message
-  bool eager_ = false;
+  bool eager_ = false, counted_ = true;
   uint64_t round_bytes_ = 0;  // read since round_start_
   TimePoint round_start_{};
   uint32_t size_messages_ = 0;

@@ -102,11 +102,27 @@ void MemoryShare::OpenWindow(ReceiveWindow& window, const StreamWindow& options,
   window.TakeGrant();  // the peer is told the whole size
 }
 
+uint64_t MemoryShare::UncountedLimit() const {
+  return std::max(kLeastWindow, kOneGrowth.Of(std::min(max_window_bytes_, kAllGrowth.Of(Free()))));
+}
+
+void MemoryShare::OpenUncountedWindow(ReceiveWindow& window, TimePoint now) {
+  const uint64_t most = std::min(kDefaultWindow.max_bytes, UncountedLimit());
+  const uint64_t base = std::min(kDefaultWindow.bytes, most);
+  window.Open({kDefaultWindow.messages, base}, kDefaultWindow.max_bytes, kDefaultWindow.bytes);
+  window.MakeEager(now);
+  window.MakeUncounted();
+  window.Resize(std::clamp(learned_bytes_, base, most));
+  window.TakeGrant();  // the peer is told the whole size
+}
+
 void MemoryShare::ResizeWindow(ReceiveWindow& window, TimePoint now, Duration round_trip) {
   const uint64_t size = window.size().bytes, for_rate = window.WantedGrowth(now, round_trip);
   if (for_rate > 0) learned_bytes_ = std::max(learned_bytes_, size + for_rate);
   const uint64_t more = std::max(for_rate, Remainder(window.BytesOfTwoMessages(), size));
   if (more == 0 && window.growth() == 0) return;
+  if (!window.counted())
+    return window.Resize(std::max(size - window.growth(), std::min(size + more, UncountedLimit())));
   const uint64_t usual =
       std::min(size + WithinConnectionLimit(more),
                size - window.growth() + GrowthLimit(window, kAllGrowth.Of(Free())));
@@ -128,7 +144,7 @@ bool MemoryShare::ExtendWindow(ReceiveWindow& window, uint64_t bytes) {
 void MemoryShare::SetSize(ReceiveWindow& window, uint64_t bytes) {
   const uint64_t before = window.growth();
   window.Resize(bytes);
-  if (window.growth() == before) return;
+  if (window.growth() == before || !window.counted()) return;
   internal::Recount(window_bytes_, before, window.growth());
   internal::Recount(totals_.window_bytes, before, window.growth());
   internal::Recount(totals_.growth_bytes, before, window.growth());
@@ -137,7 +153,7 @@ void MemoryShare::SetSize(ReceiveWindow& window, uint64_t bytes) {
 }
 
 void MemoryShare::CloseWindow(ReceiveWindow& window) {
-  if (window.size().bytes == 0) return;
+  if (window.size().bytes == 0 || !window.counted()) return;
   --totals_.windows;
   internal::Deduct(totals_.growth_bytes, window.growth());
   internal::Deduct(window_bytes_, window.size().bytes);

@@ -60,6 +60,9 @@ class MemoryShare {
   size_t BacklogLimit() const;
 
   void OpenWindow(ReceiveWindow& window, const StreamWindow& options, TimePoint now);
+  // For a stream whose reader never pauses, so that its credit holds no memory. The window has the
+  // size of a default one that is alone, and makes no other window smaller.
+  void OpenUncountedWindow(ReceiveWindow& window, TimePoint now);
   // Before each grant.
   void ResizeWindow(ReceiveWindow& window, TimePoint now, Duration round_trip);
   // Makes room for one message of `bytes` beside the unread ones. False if memory is too short.
@@ -70,6 +73,7 @@ class MemoryShare {
  private:
   uint64_t Free() const;
   uint64_t GrowthLimit(const ReceiveWindow& window, uint64_t of_all) const;
+  uint64_t UncountedLimit() const;
   uint64_t FloorOf(const ReceiveWindow& window, uint64_t of_connection) const;
   uint64_t WithinConnectionLimit(uint64_t more);
   void SetSize(ReceiveWindow& window, uint64_t bytes);

@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/mux/session.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/reserved_ids.h"
 
 namespace grid {
 namespace {
@@ -23,6 +24,11 @@ constexpr int kCallerPatience = 2;
 // enough.
 bool NeedsPings(const StreamMux& mux, TimePoint now, std::chrono::milliseconds interval) {
   return mux.deadline == TimePoint::max() || mux.deadline - now > interval;
+}
+
+// Whether both ends read each message as it arrives. A node may have thousands of idle topic streams.
+bool IsReadAtOnce(uint16_t handler, bool of_library) {
+  return of_library && handler == internal::reserved::kTopicStream.value();
 }
 
 }  // namespace
@@ -94,7 +100,9 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
   ExtensionFields fields{.fingerprint = extended ? args.fingerprint : 0,  // as in StartCall
                          .nested_us = NestedUs(args.deadline, args.initial.size())};
   if (credits) {
-    share_.OpenWindow(mux->receive, args.window, now_);
+    IsReadAtOnce(args.handler, args.of_library)
+        ? share_.OpenUncountedWindow(mux->receive, now_)
+        : share_.OpenWindow(mux->receive, args.window, now_);
     AddWindow(mux->receive, &fields);
     if (args.read_pieces) ReadInPieces(mux, &fields);
   } else {
@@ -153,7 +161,9 @@ void Session::OnConnectMux(const Message& message) {
     mux->send.Grant({inbound_.fields.window_messages, inbound_.fields.window_bytes});
     mux->peer_reads_pieces = inbound_.fields.pieces && SpeaksPieces();
     if (states_window) {
-      share_.OpenWindow(mux->receive, entry->window, now_);
+      IsReadAtOnce(entry->id.value(), entry->id.of_library())
+          ? share_.OpenUncountedWindow(mux->receive, now_)
+          : share_.OpenWindow(mux->receive, entry->window, now_);
       AddWindow(mux->receive, &window);
       if (entry->read_pieces) ReadInPieces(mux, &window);
     }

@@ -32,13 +32,13 @@ constexpr std::chrono::milliseconds kLongestStop{1'000};
 void TopicServer::Session::OnRead(ReadResult read) {
   if (!read.ok()) return Abort(read.status());
   if (!read->has_value()) return Stop(kLongestStop);
-  {
-    std::lock_guard lock(mutex_);
-    if (stopping_) return;
-    taking_ = true;
-  }
-  const absl::Status taken = Take(**std::move(read));
   std::unique_lock lock(mutex_);
+  const bool takes = taking_ = !stopping_;
+  lock.unlock();
+  // Discard the frame and read on, because the connection reserves no memory for unread ones.
+  if (!takes) return Read();
+  const absl::Status taken = Take(**std::move(read));
+  lock.lock();
   taking_ = false;
   if (ended_.has_value()) return Finish(lock, *ended_);
   lock.unlock();
