@@ -1,8 +1,11 @@
-// Subscribe of an EtcdBackend: all entries at one revision, then the changes from the next one on.
+// Subscribe of an EtcdBackend: all entries at one revision, in pages, then the changes from the next one on.
 #include <algorithm>
+#include <boost/json/serialize.hpp>
 #include <chrono>
 #include <map>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/descriptors.h"
@@ -17,6 +20,11 @@ constexpr int kMostUnanswered = 3;
 // A watch that can't ask for its progress is opened again after this time. That ends its wait at a
 // hung etcd member, and comes before the idle timeout of most proxies.
 constexpr std::chrono::seconds kReopenAfter{30};
+// The first page has so few keys that the largest entries still arrive in time at 10 Mbit/s. A later
+// page is sized to take one attempt. It has at most kPageFactor times the keys of the last one, and
+// as many attempts as its time limit.
+constexpr size_t kFirstPageKeys = 100;
+constexpr int kPageFactor = 4;
 
 class EtcdSubscription final : public Subscription {
  public:
@@ -30,12 +38,7 @@ class EtcdSubscription final : public Subscription {
         sink_(sink),
         feeds_(std::move(feeds)),
         timer_(io, gateway_->clock(), [this] { CheckProgress(); }) {
-    // A feed needs only the revision, so it reads a single key.
-    gateway_->Ask("/v3/kv/range",
-                  etcd::Range(range_.begin, feed_ ? range_.begin + '\0' : range_.end), attempt_,
-                  [this, alive = alive_](const absl::StatusOr<json::object>& answer) {
-                    if (*alive) OnSnapshot(answer);
-                  });
+    AskForPage(kFirstPageKeys);
   }
   ~EtcdSubscription() override {
     *alive_ = false;
@@ -44,19 +47,51 @@ class EtcdSubscription final : public Subscription {
   }
 
  private:
-  void OnSnapshot(const absl::StatusOr<json::object>& answer) {
-    if (!answer.ok()) return sink_.OnEnd(answer.status());
-    std::vector<Entry> entries;
-    for (const json::object& pair : etcd::Pairs(*answer)) {
-      std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
+  void AskForPage(size_t keys) {
+    // A feed needs only the revision, so it reads a single key.
+    json::object request = etcd::Range(next_key_, feed_ ? range_.begin + '\0' : range_.end);
+    request["limit"] = std::to_string(keys);
+    if (seen_ != 0) request["revision"] = std::to_string(seen_);
+    gateway_->Ask("/v3/kv/range", std::move(request),
+                  seen_ == 0 ? attempt_ : kPageFactor * attempt_,
+                  [this, alive = alive_, keys,
+                   asked = gateway_->Now()](const absl::StatusOr<json::object>& page) {
+                    if (!*alive) return;
+                    page.ok() ? OnPage(*page, keys, gateway_->Now() - asked)
+                              : OnPageFailed(page.status(), keys);
+                  });
+  }
+
+  void OnPageFailed(const absl::Status& why, size_t keys) {
+    if (absl::IsDeadlineExceeded(why) && keys > kFirstPageKeys) return AskForPage(kFirstPageKeys);
+    // etcd has compacted the list's revision, so the list must begin again.
+    sink_.OnEnd(absl::IsOutOfRange(why) ? absl::UnavailableError(why.message()) : why);
+  }
+
+  void OnPage(const json::object& page, size_t keys, Duration took) {
+    if (seen_ == 0) seen_ = etcd::Revision(page);
+    const json::array& pairs = JsonArray(page, "kvs");
+    listed_bytes_ += json::serialize(pairs).size();
+    if (const size_t most = gateway_->options().max_answer_bytes; listed_bytes_ > most) {
+      gateway_->CountTooLarge();
+      return sink_.OnEnd(absl::ResourceExhaustedError(
+          absl::StrCat("max_answer_bytes (", most, "): etcd's response is larger")));
+    }
+    for (const json::value& pair : pairs) {
+      std::optional<Entry> entry = etcd::EntryOf(prefix_, JsonObject(pair));
       if (!entry.has_value() || feed_) continue;
-      keys_->OnPut(pair, *entry);
-      entries.push_back(*std::move(entry));
+      keys_->OnPut(JsonObject(pair), *entry);
+      listed_.push_back(*std::move(entry));
+    }
+    if (JsonTrue(page, "more") && !pairs.empty()) {
+      next_key_ = EtcdBytes(JsonObject(pairs.back()), "key") + '\0';
+      const double factor = took * kPageFactor <= attempt_ ? kPageFactor : 1.0 * attempt_ / took;
+      return AskForPage(
+          std::max(kFirstPageKeys, static_cast<size_t>(factor * static_cast<double>(keys))));
     }
     if (feed_) feeds_->push_back(keys_);
-    seen_ = etcd::Revision(*answer);
     Open();
-    sink_.OnAll(std::move(entries));
+    sink_.OnAll(std::exchange(listed_, {}));
   }
 
   void Open() {
@@ -145,6 +180,10 @@ class EtcdSubscription final : public Subscription {
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::unique_ptr<HttpExchange> stream_;
   uint64_t seen_ = 0;  // the last revision that the sink has got
+  // Of the pages so far.
+  std::string next_key_ = range_.begin;
+  std::vector<Entry> listed_;
+  size_t listed_bytes_ = 0;
   // Of the stream.
   uint64_t known_ = 0;  // seen_ when it was opened
   size_t endpoint_ = 0;
