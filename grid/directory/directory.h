@@ -28,6 +28,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -288,6 +289,15 @@ class Directory {
   virtual absl::Status RenewalError() const { return absl::OkStatus(); }
   // The id of etcd's cluster. Empty before its first response, and for other directories.
   virtual std::string BackendId() const { return {}; }
+  // As WatchPatterns. `needed` gets each refusal, on the directory's thread. If it returns false, the
+  // watch ends without a warning.
+  using NeededDespite = std::function<bool(const absl::Status& refusal)>;
+  virtual absl::StatusOr<Watcher> WatchPatternsWhile(Selector selector,
+                                                     const NeededDespite& /*needed*/) {
+    return WatchPatterns(std::move(selector));
+  }
+  // As in DirectoryBackend.
+  virtual bool IsHosted() const { return false; }
 };
 
 }  // namespace grid

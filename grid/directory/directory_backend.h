@@ -187,6 +187,8 @@ class DirectoryBackend {
   // Called when the Directory is destroyed, on any thread. Once Close has returned, no other thread
   // posts to the directory's thread. The destructor follows, on that thread.
   virtual void Close() {}
+  // Whether a member keeps the table. A watch then takes no connection, and a list may have any size.
+  virtual bool IsHosted() const { return false; }
 };
 
 }  // namespace grid

@@ -16,7 +16,9 @@ using internal::DirectoryCore;
 class DirectoryClient final : public Directory {
  public:
   explicit DirectoryClient(std::shared_ptr<DirectoryCore> core)
-      : core_(std::move(core)), watches_before_feeds_(core_->backend().WatchesBeforeFeeds()) {}
+      : core_(std::move(core)),
+        watches_before_feeds_(core_->backend().WatchesBeforeFeeds()),
+        hosted_(core_->backend().IsHosted()) {}
   ~DirectoryClient() override { core_->Close(); }
 
   absl::StatusOr<Watcher> Watch(Selector selector) override {
@@ -28,6 +30,11 @@ class DirectoryClient final : public Directory {
   absl::StatusOr<Watcher> WatchPatterns(Selector selector) override {
     return core_->Watch(std::move(selector), WatchUse::kPatterns);
   }
+  absl::StatusOr<Watcher> WatchPatternsWhile(Selector selector,
+                                             const NeededDespite& needed) override {
+    return core_->Watch(std::move(selector), WatchUse::kPatterns, needed);
+  }
+  bool IsHosted() const override { return hosted_; }
   absl::StatusOr<Watcher> WatchChanges(const Path& path) override {
     if (!WatchesBeforeFeeds().has_value()) return Directory::WatchChanges(path);
     return core_->Watch(Selector::Under(path), WatchUse::kFeed);
@@ -144,6 +151,7 @@ class DirectoryClient final : public Directory {
 
   const std::shared_ptr<DirectoryCore> core_;
   const std::optional<size_t> watches_before_feeds_;
+  const bool hosted_;
 };
 
 }  // namespace

@@ -68,6 +68,7 @@ class PacedBackend final : public DirectoryBackend {
   std::optional<size_t> WatchesBeforeFeeds() const override {
     return internal::kHostedWatchesBeforeFeeds;
   }
+  bool IsHosted() const override { return true; }
   bool complete() const override { return table_->complete(); }
   bool has_followers() const override { return table_->has_followers(); }
   void Confirm(const std::vector<Name>& names, Duration limit,

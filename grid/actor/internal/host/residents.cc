@@ -331,8 +331,8 @@ void Residents::RefuseMissing(const LocalDelivery& to, Letter& letter) {
   const bool released = has_session_ == nullptr || has_session_();
   const TargetFate fate =
       HasRegisteredAgain(to) ? TargetFate::kRegisteredAgain : TargetFate::kEnded;
-  const absl::Status why = released ? WithFate(NoSuchTargetError(to.name, to.epoch, view()), fate)
-                                    : ClosedError(to.name);
+  const absl::Status why = WithFate(
+      released ? NoSuchTargetError(to.name, to.epoch, view()) : ClosedError(to.name), fate);
   const bool vanished = !released || stopping_ || to.epoch < least_epoch_;
   letter.reply.Answer(vanished && letter.sender->publication.has_value() ? AsVanished(why) : why);
 }

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "grid/actor/internal/host/resident_box.h"
+#include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/send/delivery_order.h"
 #include "grid/loop/waiting_list.h"
 
@@ -54,7 +55,8 @@ class SubscriptionBox final : public ResidentBox {
     if (ending_ == Ending::kOnPurpose) {
       RefuseClosed(letter);
     } else {
-      letter.reply.Refuse(AsVanished(ClosedError(name().text())));
+      const absl::Status why = AsVanished(ClosedError(name().text()));
+      letter.reply.Refuse(ending_ == Ending::kActorMoves ? why : WithFate(why, TargetFate::kEnded));
     }
     return false;
   }

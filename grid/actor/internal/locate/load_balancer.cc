@@ -59,7 +59,8 @@ Candidate::Candidate(const Entry& entry, std::string_view self)
       single_use(entry.attributes.contains(kSingleUseName)),
       follows_actor(entry.attributes.contains(kFollowsActor)),
       mailbox(MailboxOf(entry)),
-      pattern(PatternOf(entry).empty() ? nullptr : std::make_unique<std::string>(PatternOf(entry))),
+      pattern(PatternOf(entry).empty() ? nullptr
+                                       : std::make_shared<PatternSubscription>(PatternOf(entry))),
       draining(Drains(entry, self)) {
   if (exclusive) return;
   const auto marker = entry.attributes.find(kSubscribedActor);
@@ -84,7 +85,7 @@ Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
   if (candidate == nullptr) {
     candidate = std::make_shared<Candidate>(entry, self_);
     if (candidate->pattern != nullptr)
-      by_pattern_[*candidate->pattern].emplace(entry.name, entry.epoch);
+      by_pattern_[candidate->pattern->text].emplace(entry.name, entry.epoch);
     ++version_;
   }
   const bool drains = Drains(entry, self_);
@@ -102,23 +103,24 @@ void LoadBalancer::Adopt(CandidatePtr candidate) {
 void LoadBalancer::Remove(const Name& name, uint64_t epoch) {
   const auto removed = all_.extract(Key(name, epoch));
   if (removed.empty()) return;
-  RemovePattern(*removed.mapped());
+  RemovePattern(removed.mapped());
   ++version_;
 }
 
 void LoadBalancer::RemoveIf(absl::FunctionRef<bool(const Candidate&)> condition) {
   version_ += std::erase_if(all_, [&](const auto& entry) {
     const bool removed = condition(*entry.second);
-    if (removed) RemovePattern(*entry.second);
+    if (removed) RemovePattern(entry.second);
     return removed;
   });
 }
 
-void LoadBalancer::RemovePattern(const Candidate& candidate) {
-  if (candidate.pattern == nullptr) return;
-  std::set<Key>& keys = by_pattern_[*candidate.pattern];
-  keys.erase({candidate.target.name, candidate.target.epoch});
-  if (keys.empty()) by_pattern_.erase(*candidate.pattern);
+void LoadBalancer::RemovePattern(const CandidatePtr& candidate) {
+  if (candidate->pattern == nullptr) return;
+  std::set<Key>& keys = by_pattern_[candidate->pattern->text];
+  keys.erase({candidate->target.name, candidate->target.epoch});
+  if (keys.empty()) by_pattern_.erase(candidate->pattern->text);
+  if (candidate.use_count() > 1) departed_.push_back(candidate->pattern);
 }
 
 void LoadBalancer::Leave(Candidate& candidate) {

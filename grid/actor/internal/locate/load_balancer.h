@@ -29,6 +29,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "grid/actor/internal/locate/destination.h"
+#include "grid/actor/internal/locate/pattern_subscription.h"
 #include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/target.h"
 #include "grid/directory/entry.h"
@@ -61,7 +62,7 @@ struct Candidate : Destination {
   const bool single_use;     // see kSingleUseName
   const bool follows_actor;  // see kFollowsActor
   const uint64_t mailbox;    // identifies it within its member; an actor's subscriptions share it
-  const std::unique_ptr<const std::string> pattern;  // null: it is no subscription to a pattern
+  const std::shared_ptr<PatternSubscription> pattern;  // null: it is no subscription to a pattern
   std::atomic<bool> draining{false};
   bool closed = false;
   bool disconnected = false;             // see LoadBalancer::Lost
@@ -137,6 +138,10 @@ class LoadBalancer {
   std::vector<CandidatePtr> Moving() const;
   // Adds the patterns that match `topic`, as Select and Moving would.
   void Match(std::string_view topic, PatternMatch& match) const;
+  // The patterns that were removed since the last call, while a publisher held them.
+  std::vector<std::shared_ptr<PatternSubscription>> TakeDeparted() {
+    return std::exchange(departed_, {});
+  }
   size_t size() const { return all_.size(); }
   // Grows with each change.
   uint64_t version() const { return version_; }
@@ -151,7 +156,7 @@ class LoadBalancer {
   }
   // Whether it is an actor's own subscription, and the actor has subscribed again since.
   bool IsReplaced(std::map<Key, CandidatePtr>::const_iterator at) const;
-  void RemovePattern(const Candidate& candidate);
+  void RemovePattern(const CandidatePtr& candidate);
   void Rebuild();
   const std::map<std::string, Candidates, std::less<>>& Groups();
 
@@ -162,6 +167,7 @@ class LoadBalancer {
 
   std::map<Key, CandidatePtr> all_;
   std::map<std::string, std::set<Key>> by_pattern_;
+  std::vector<std::shared_ptr<PatternSubscription>> departed_;
   uint64_t version_ = 1;
   // The rest is made from all_ when it is needed.
   uint64_t built_ = 0;            // the version that it is of

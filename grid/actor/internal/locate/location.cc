@@ -66,6 +66,7 @@ struct Location::Details {
   std::optional<Watcher> watcher;
   bool refused = false;         // the last one, by the directory
   std::set<TargetKey> learned;  // given to Learn, and not yet reported by it
+  absl::Status refusal;         // the last one of a watch of the patterns that is being retried
   // Removals that wait for the event with the replacement. A message to all targets that came
   // between the two events would miss that name.
   std::vector<Entry> replaced;
@@ -128,8 +129,12 @@ bool Location::Update() {
   if (gone) d.gone_since = table_->clock().Now();
   const bool was_reachable = std::exchange(d.reachable, d.targets.any_reachable());
   const bool had_all = std::exchange(d.had_all, d.has_all);
-  const bool changed = std::exchange(d.added, false) || gone || (d.reachable && !was_reachable) ||
-                       (d.has_all && !had_all) || (d.followed() && !current_);
+  const bool targets_changed =
+      std::exchange(d.added, false) || gone || (d.reachable && !was_reachable);
+  const bool changed =
+      (targets_changed && !of_patterns_) || (d.has_all && !had_all) || (d.followed() && !current_);
+  for (const auto& pattern : d.targets.TakeDeparted())
+    table_->departed_patterns().Add(pattern, table_->clock().Now());
 
   holder_ = nullptr;
   if (!d.watchable && d.reachable) holder_ = d.targets.Holders(*name_).back();
@@ -173,6 +178,8 @@ void Location::Put(const Entry& entry, bool news) {
   if (!known && d.fed() && (d.source == Source::kFeedAfterGap ? d.had_all : !CanRefresh()))
     RemoveReplaced(entry);
   d.added |= !known;
+  if (!known && of_patterns_ && d.had_all)
+    table_->alarms().After(Duration(0), IfAlive(this, &Location::OnNameChanged, entry.name));
   if (!known && !d.missing.empty()) d.OnLaterHolder({entry.name, entry.epoch});
   Candidate& candidate = d.targets.Put(entry, news);
   if (!known)
@@ -193,7 +200,9 @@ void Location::Refresh(Callback asked) {
   Details& d = details();
   if (asked != nullptr) d.asked_next.push_back(std::move(asked));
   d.ask_again = true;
-  if (!d.asking) Ask();
+  // Let the watch's first list of patterns answer, because a lookup would fetch that long list again.
+  const bool loading = of_patterns_ && d.source == Source::kNewWatch && d.refusal.ok();
+  if (!d.asking && !loading) Ask();
 }
 
 void Location::Ask() {
@@ -203,7 +212,12 @@ void Location::Ask() {
   if (!d.watcher.has_value()) JoinFeed(/*denied=*/false);
   d.asked.swap(d.asked_next);
   d.changed.clear();
-  table_->LookUp(shared_from_this(), d.selector);
+  if (absl::IsResourceExhausted(d.refusal) && !table_->hosted()) {
+    // The list is too large. A lookup would time out before it could name the limit.
+    table_->alarms().After(Duration(0), IfAlive(this, &Location::OnResolved, d.refusal, false));
+  } else {
+    table_->LookUp(shared_from_this(), d.selector);
+  }
 }
 
 void Location::OnResolved(const absl::StatusOr<Resolution>& resolution, bool covered) {
@@ -296,12 +310,14 @@ void Location::Follow() {
 }
 
 void Location::OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event) {
+  std::vector<Callback> answered;
   bool changed = false;
   {
     std::lock_guard lock(mutex_);
     Details& d = *details_;
     if (!d.watcher.has_value() || d.watch_number != watch) return;
     d.refused = !event.ok();
+    d.refusal = absl::OkStatus();
     if (event.ok()) {
       Take(*event);
       d.watcher->Next(IfAlive(this, &Location::OnEvent, watch));
@@ -309,9 +325,29 @@ void Location::OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event) 
       DropWatcher();
       StartWatch(/*again=*/false);  // a feed may take its place
     }
+    // Only a Refresh of the patterns waits for the watch.
+    if (!d.asking && std::exchange(d.ask_again, false))
+      event.ok() ? answered.swap(d.asked_next) : Ask();
     changed = Update() || !event.ok();
   }
   if (changed) OnChanged();
+  for (Callback& one : answered) one(absl::OkStatus());
+}
+
+bool Location::OnPatternsRefused(const absl::Status& why) {
+  std::lock_guard lock(mutex_);
+  Details& d = *details_;
+  if (closed_) return false;
+  if (d.tracks_missing) {
+    d.refusal = why;
+    if (d.ask_again && !d.asking) Ask();
+    return true;
+  }
+  // The first publisher starts another watch, and must not rely on this one's list.
+  DropWatcher();
+  d.has_all = false;
+  Update();
+  return false;
 }
 
 void Location::Take(const WatchEvent& event) {
@@ -495,7 +531,7 @@ PatternMatch Location::Match(std::string_view topic) {
   std::lock_guard lock(mutex_);
   details_->targets.Match(topic, match);
   for (const auto& [key, missing] : details_->missing) {
-    if (missing.listed != nullptr && PatternMatches(*missing.listed->pattern, topic))
+    if (missing.listed != nullptr && PatternMatches(missing.listed->pattern->text, topic))
       match.moving.push_back(missing.listed);
   }
   return match;
@@ -595,8 +631,10 @@ bool Location::OnMissingResolved(const Target& target, const Resolution& resolut
     if (d.asking) d.changed.emplace(entry.name, entry.epoch);
   }
   if (resolution.complete) d.missing.erase(missing);
-  d.resolved_patterns += of_patterns_ && resolution.complete;
-  return Update() || resolution.complete;
+  if (!of_patterns_ || !resolution.complete) return Update() || resolution.complete;
+  ++d.resolved_patterns;
+  table_->alarms().After(Duration(0), IfAlive(this, &Location::OnNameChanged, target.name));
+  return Update();
 }
 
 void Location::Reached(const std::string& member) {

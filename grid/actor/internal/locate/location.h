@@ -116,6 +116,9 @@ class Location : public std::enable_shared_from_this<Location> {
   // There is a new target or a reachable one, the last one has gone, the list has become complete or
   // current, or a target is no longer missing.
   virtual void OnChanged() = 0;
+  // For LocationTable::Patterns, where OnChanged only reports that the list is complete or current:
+  // `name` has a new holder, or is no longer missing.
+  virtual void OnNameChanged(const Name& name) = 0;
   // A member has connected, or a feed or watch may have lost changes. The caller may hold any lock
   // but that of this object.
   virtual void OnMayHaveChanged() {}
@@ -156,6 +159,8 @@ class Location : public std::enable_shared_from_this<Location> {
   void Rejoin(Candidate& candidate);
   void StartWatch(bool again) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event);
+  // The directory has refused the watch of the patterns. Returns whether publishers need it.
+  bool OnPatternsRefused(const absl::Status& why);
 
   // Makes the details if there are none.
   Details& details() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

@@ -33,6 +33,7 @@
 #include "grid/actor/internal/locate/change_feeds.h"
 #include "grid/actor/internal/locate/location.h"
 #include "grid/actor/internal/locate/missing_targets.h"
+#include "grid/actor/internal/locate/pattern_subscription.h"
 #include "grid/base/light_mutex.h"
 #include "grid/base/totals.h"
 #include "grid/loop/alarms.h"
@@ -70,7 +71,9 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   absl::StatusOr<std::shared_ptr<Location>> Of(std::string_view name);
   // `selector` has been checked.
   std::shared_ptr<Location> Of(const Selector& selector);
-  // All subscriptions to patterns. The first call starts their watch, which lasts until Close.
+  // Whether publications to `selector` also go to the patterns that match its path.
+  static bool IsTopic(const Selector& selector);
+  // All subscriptions to patterns, for a publisher. Their watch lasts until Close. Null once closed.
   std::shared_ptr<Location> Patterns();
 
   // This process holds `entry` from now on, so that its own next message finds it.
@@ -96,6 +99,8 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   void LookUp(std::shared_ptr<Location> location, const Selector& selector);
   ChangeFeeds& feeds() { return feeds_; }
   MissingTargets& missing() { return *missing_; }
+  DepartedPatterns& departed_patterns() { return *departed_patterns_; }
+  bool hosted() const { return hosted_; }  // see DirectoryBackend::IsHosted
   // Nothing: there are too many watches. A watch counts in ActorStats::watches.
   std::optional<Watcher> Watch(Location& location, const Selector& selector);
   std::shared_ptr<const std::atomic<MemberHealth>> HealthOf(const std::string& member);
@@ -134,6 +139,12 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(shard.mutex);
   LocationPtr FindName(const Name& name);
 
+  LocationPtr FindOrMakePatterns();
+  // A watch or feed follows `selector` from now on. On a hosted directory, the first topic also starts
+  // the watch of the patterns, so that a first publication need not wait for a failover.
+  void OnFollowed(const Selector& selector);
+  void FollowPatterns();
+
   void AddWatchable(std::string key, LocationPtr location) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // The Location of `name`, and those of the selectors that may match it.
   std::vector<LocationPtr> MayMatch(const Name& name);
@@ -156,6 +167,10 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   ChangeFeeds feeds_{*this, options_.directory};
   const std::shared_ptr<MissingTargets> missing_ =
       std::make_shared<MissingTargets>(options_.directory, options_.alarms);
+  const std::shared_ptr<DepartedPatterns> departed_patterns_ =
+      std::make_shared<DepartedPatterns>(options_.alarms);
+  const bool hosted_ = options_.directory->IsHosted();
+  std::atomic<bool> follows_topics_{false};
 
   // Taken after the lock of a Location.
   std::mutex mutex_;

@@ -144,9 +144,9 @@ NextStep Outbox::Decide(const FailedAttempt& failed, Attempts& attempts) {
   return TargetQueue::Decide(failed, attempts, *context_, table().clock().Now());
 }
 
-Outbox::Ticket Outbox::WhenDue(NextStep step, Resume resume, uint32_t seen) {
-  Ticket waiter =
-      std::make_shared<Waiter>(QueuedMessage::Need::kTurn, CallPolicy(), "", std::move(resume));
+Outbox::Ticket Outbox::WhenDue(NextStep step, Resume resume, uint32_t seen, std::string name) {
+  Ticket waiter = std::make_shared<Waiter>(QueuedMessage::Need::kTurn, CallPolicy(),
+                                           std::move(name), std::move(resume));
   std::lock_guard lock(mutex_);
   // Poll once instead of sleeping, because the awaited change may have happened meanwhile.
   if (step.kind == NextStep::kSleep && seen != changes_) step.kind = NextStep::kWait;
@@ -162,6 +162,12 @@ void Outbox::OnChanged() {
   ++changes_;
   queue_.OnChanged();
   Drain(lock);
+}
+
+void Outbox::OnNameChanged(const Name& name) {
+  std::unique_lock lock(mutex_);
+  ++changes_;
+  if (queue_.OnNameChanged(name.text())) Drain(lock);
 }
 
 void Outbox::OnMayHaveChanged() {

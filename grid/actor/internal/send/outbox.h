@@ -88,13 +88,15 @@ class Outbox final : public Location {
   NextStep Decide(const FailedAttempt& failed, Attempts& attempts);
   // Calls `resume` with OK when it is time for the next attempt. `step` must not be kFail.
   // kSleep needs `seen`, the value of changes() before the caller looked at the targets.
-  Ticket WhenDue(NextStep step, Resume resume, uint32_t seen = 0);
+  // `name`, unless empty, is the one whose OnNameChanged ends the wait.
+  Ticket WhenDue(NextStep step, Resume resume, uint32_t seen = 0, std::string name = {});
   uint32_t changes() const { return changes_; }
 
  private:
   class Waiter;
 
   void OnChanged() override;
+  void OnNameChanged(const Name& name) override;
   void OnMayHaveChanged() override;
   void OnLookedUp(const absl::Status& status);
   void OnStarted(const CalleeStart& start);

@@ -3,6 +3,8 @@
 #include <functional>
 #include <random>
 
+#include "grid/base/if_alive.h"
+
 namespace grid::internal {
 namespace {
 
@@ -94,6 +96,18 @@ std::vector<std::shared_ptr<StoppingPublisher>> RecipientsContext::Publishers() 
     if (auto publisher = weak.lock()) all.push_back(std::move(publisher));
   }
   return all;
+}
+
+std::shared_ptr<Outbox> RecipientsContext::Patterns() {
+  std::call_once(sweep_set_, [this] {
+    locations_->departed_patterns().SetSweep(
+        IfAlive(this, &RecipientsContext::ForgetDepartedPatterns));
+  });
+  return std::static_pointer_cast<Outbox>(locations_->Patterns());
+}
+
+void RecipientsContext::ForgetDepartedPatterns() {
+  for (const auto& publisher : Publishers()) publisher->ForgetDepartedPatterns();
 }
 
 uint64_t RecipientsContext::NextNumber() {

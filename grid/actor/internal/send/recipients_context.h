@@ -68,12 +68,14 @@ struct LocalBacklog {
   std::function<Left()> left;
 };
 
-// A publisher, as the stop of its node sees it.
+// A publisher, as its node sees it.
 class StoppingPublisher {
  public:
   virtual void AddUnfinished(SentBy senders, UnfinishedWork& work) = 0;
   // The publications so far; nothing if all are finished.
   virtual std::optional<LocalBacklog> Backlog() = 0;
+  // See DepartedPatterns.
+  virtual void ForgetDepartedPatterns() = 0;
 
  protected:
   ~StoppingPublisher() = default;
@@ -114,6 +116,8 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   void AddPublisher(uint64_t incarnation, std::weak_ptr<StoppingPublisher> publisher);
   void RemovePublisher(uint64_t incarnation);
   std::vector<std::shared_ptr<StoppingPublisher>> Publishers();
+  // As in LocationTable.
+  std::shared_ptr<Outbox> Patterns();
   RoomQueues& room_queues() { return *room_queues_; }
   // Counts the open topic streams of all publishers.
   std::atomic<size_t>& topic_streams() { return topic_streams_; }
@@ -166,6 +170,8 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   static constexpr int kMostNested = 32;
   static inline thread_local int nested_ = 0;
 
+  void ForgetDepartedPatterns();
+
   boost::asio::io_context& io_;
   const std::shared_ptr<Clock> clock_;
   const std::shared_ptr<LogSink> log_;
@@ -181,6 +187,8 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   std::atomic<uint64_t> lost_publications_{0};
   std::atomic<size_t> topic_streams_{0};
   const std::shared_ptr<RoomQueues> room_queues_ = std::make_shared<RoomQueues>(alarms_);
+
+  std::once_flag sweep_set_;
 
   std::mutex mutex_;
   std::shared_ptr<MessageCarrier> carrier_ ABSL_GUARDED_BY(mutex_);  // null: closed

@@ -17,6 +17,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 
 #include "absl/status/status.h"
 #include "grid/actor/actor_stats.h"
@@ -120,6 +121,8 @@ class TargetQueue {
   void OnStarted(const CalleeStart& start, TimePoint now);
   // See Location::OnChanged.
   void OnChanged();
+  // The same, only for the messages with Need::kTurn and this address. False: there are none.
+  bool OnNameChanged(const std::string& name);
   // Sleeping messages go on with the next poll. False: there are none.
   bool OnMayHaveChanged(TimePoint now);
 

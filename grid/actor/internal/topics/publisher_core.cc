@@ -96,9 +96,7 @@ std::shared_ptr<PublisherCore> PublisherCore::Make(std::shared_ptr<RecipientsCor
   const Selector& selector = core->to_->selector();
   if (selector.where().empty()) core->to_->outbox().TrackMissing();
   if (selector.under().has_value()) core->topic_ = selector.under()->text();
-  std::string_view path = core->topic_;
-  if (!path.empty() && selector.where().empty() && TakeSegment(path) != kPatternsPath)
-    core->patterns_ = std::static_pointer_cast<Outbox>(core->env().locations().Patterns());
+  if (LocationTable::IsTopic(selector)) core->patterns_ = core->env().Patterns();
   core->awaits_patterns_ = core->patterns_ != nullptr;
   return core;
 }
@@ -495,8 +493,10 @@ void PublisherCore::Spread(const ItemPtr& item) {
     item->awaited += waits_for_slow();
   }
   for (const SubscriberPtr& subscriber : vanished_) {
+    subscriber->expected = subscriber->expected && !HasDeparted(*subscriber);
     if (!subscriber->expected) continue;
-    if (waits_for_slow() && IsFull(*subscriber, *item)) {
+    if (waits_for_slow() &&
+        (IsFull(*subscriber, *item) || !FitsAcrossTopics(*subscriber, item.get()))) {
       ++stats_.missed;
     } else if (waits_for_slow() || ApplySlowRule(*subscriber, *item).ok()) {
       Enqueue(subscriber,
@@ -540,7 +540,7 @@ void PublisherCore::SpreadToAbsent(Item& item, uint32_t index) {
     ++item.awaited;
     return;
   }
-  const bool full = IsFull(*absent, item);
+  const bool full = IsFull(*absent, item) || !FitsAcrossTopics(*absent, &item);
   ++stats_.failed;
   stats_.missed += full;
   item.exceptions.push_back({index, absent->target, AbsentError(absent->target->target, !full)});
@@ -561,6 +561,11 @@ void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
       queue[i].item->absent += !queue[i].absent;
       queue[i].absent = true;
       OfferToPass(*queue[i].item);
+    } else if (unsent && !FitsAcrossTopics(*subscriber, nullptr)) {
+      ++stats_.missed;
+      Settle(Take(*subscriber, i), subscriber->target,
+             AbsentError(subscriber->target->target, /*queued=*/false));
+      if (i-- == 0) BeginNext(*subscriber);
     } else {
       Report(queue[i], subscriber->target,
              AbsentError(subscriber->target->target, /*queued=*/true));
@@ -622,6 +627,12 @@ absl::Status PublisherCore::ApplySlowRule(Subscriber& subscriber, const Item& it
   if (subscriber.evicted) {
     ++stats_.missed;
     return TooSlow("the subscriber was evicted because it was too slow");
+  }
+  if (subscriber.target->pattern != nullptr && !FitsAcrossTopics(subscriber, &item)) {
+    ++stats_.missed;
+    return TooSlow(
+        "the subscriber has crashed and misses this message, because its queues in all topics "
+        "have reached PublisherOptions::max_queue_bytes");
   }
   // A hold ends early, so that it does not make a healthy subscriber count as slow.
   if (subscriber.held_until.has_value() && (subscriber.awaited >= options_.max_behind / 2 ||

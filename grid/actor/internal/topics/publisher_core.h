@@ -161,6 +161,7 @@ class PublisherCore final : public StoppingPublisher,
     bool ended = false;         // its member has said that this registration takes no more messages
     bool disrupted = false;     // its member has stopped or failed since its last message
     std::shared_ptr<RecipientsCore> by_name = {};  // set for an actor of Kind::subscriptions
+    BacklogShare share = {};                       // see FitsAcrossTopics
   };
   using SubscriberPtr = std::shared_ptr<Subscriber>;
   using Subscribers = absl::InlinedVector<SubscriberPtr, 2>;
@@ -178,6 +179,7 @@ class PublisherCore final : public StoppingPublisher,
     std::shared_ptr<FrameInterceptor> interceptor = {};  // of the stream; null: none
     bool opening = false, open = false, writing = false;
     TimePoint next_open = TimePoint::min();
+    Duration round_trip = {};  // of the stream's opening
     Fifo<Buffer> frames = {};  // not yet written
     TopicHeader changes = {};  // for the next frame
     absl::flat_hash_map<uint64_t, SubscriberPtr> slots = {};
@@ -318,6 +320,14 @@ class PublisherCore final : public StoppingPublisher,
   // Publications stop waiting for their kept messages, unless the wait delays no other subscriber.
   // False: they still wait.
   bool PassKept(Subscriber& subscriber);
+  // Notes for all topics what the rejection `why` says about a subscription to a pattern.
+  static void NoteFateOfPattern(const Subscriber& subscriber, const absl::Status& why,
+                                bool unsubscribed);
+  // Whether the queue may take `item`, or keep its size if that is null. All queues of a pattern
+  // subscriber that has crashed or ended share one max_queue_bytes.
+  bool FitsAcrossTopics(Subscriber& subscriber, const Item* item);
+  // Whether it is a pattern subscriber without messages, whose return is no longer expected.
+  bool HasDeparted(const Subscriber& subscriber);
   // The position of the first message in the queue that is not abandoned.
   static std::optional<size_t> FirstAwaited(Subscriber& subscriber);
   void CheckTimes(const SubscriberPtr& subscriber);
@@ -325,6 +335,7 @@ class PublisherCore final : public StoppingPublisher,
   void OnWaited(const SubscriberPtr& subscriber, uint64_t number, const absl::Status& why,
                 const absl::Status& waited);
   void OnRoom(const SubscriberPtr& subscriber, uint64_t number, Duration round_trip);
+  void ForgetDepartedPatterns() override;
 
   // --- Requests and streams to the members (topic_sending.cc) ---
 

@@ -124,6 +124,7 @@ void PublisherCore::BeginNext(Subscriber& subscriber) {
   }
   StopWaiting(subscriber);
   if (subscriber.awaited == 0) {
+    subscriber.share.Release();
     if (!subscriber.held_until.has_value()) ReleaseSuccessor(subscriber);
     return;
   }
@@ -252,11 +253,12 @@ PublisherCore::SubscriberPtr PublisherCore::StandIn(const Subscriber& subscriber
 void PublisherCore::Wait(const SubscriberPtr& subscriber, NextStep step, const absl::Status& why,
                          uint32_t seen) {
   StopWaiting(*subscriber);
+  const Candidate& target = *subscriber->target;
   subscriber->ticket =
       OutboxOf(*subscriber)
           .WhenDue(step,
                    IfAlive(this, &PublisherCore::OnWaited, subscriber, subscriber->waits, why),
-                   seen);
+                   seen, target.pattern != nullptr ? target.target.name.text() : "");
 }
 
 void PublisherCore::StopWaiting(Subscriber& subscriber) {
@@ -410,6 +412,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
                                 ? ended_for_good || subscriber.target->draining
                                 : replaced || (IsNoSuchTarget(why) && !subscriber.disrupted);
   if (unsubscribed && !missing) subscriber.expected = false;
+  NoteFateOfPattern(subscriber, why, unsubscribed && !missing && successor == nullptr);
   const bool had_kept = HasKept(subscriber);
   for (size_t i = 0; i < subscriber.queue.size();) {
     Pending& pending = subscriber.queue[i];
@@ -438,6 +441,8 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
       }
     }
   }
+  while (!subscriber.queue.empty() && !FitsAcrossTopics(subscriber, nullptr))
+    Settle(Take(subscriber, subscriber.queue.size() - 1), subscriber.target, why);
   if (!had_kept || subscriber.queue.empty()) BeginNext(subscriber);
   if (subscriber.queue.empty()) return;
   PassKept(subscriber);
@@ -505,6 +510,75 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
     StopWaitingFor(subscriber);
   }
   WakeAt(std::min(subscriber->deadline, Now() + kHealthCheck));
+}
+
+// --- Patterns that have gone ---
+
+void PublisherCore::NoteFateOfPattern(const Subscriber& subscriber, const absl::Status& why,
+                                      bool unsubscribed) {
+  using Fate = PatternSubscription::Fate;
+  const auto& pattern = subscriber.target->pattern;
+  if (pattern == nullptr) return;
+  const auto& health = subscriber.member->health;
+  const bool closed = IsClosed(why) && IsVanished(why);
+  if (unsubscribed && IsNoSuchTarget(why) && !IsVanished(why)) {
+    pattern->Learn(Fate::kUnsubscribed);
+  } else if ((closed && FateOf(why) == TargetFate::kUnknown) ||
+             (health != nullptr && *health == MemberHealth::kLeft)) {
+    pattern->Learn(Fate::kMoving);
+  } else if (FateOf(why) != TargetFate::kRegisteredAgain &&
+             (closed || IsNoSuchTarget(why) || IsDisconnected(why) || absl::IsNotFound(why))) {
+    pattern->Learn(Fate::kCrashed);
+  }
+}
+
+bool PublisherCore::FitsAcrossTopics(Subscriber& subscriber, const Item* item) {
+  using Fate = PatternSubscription::Fate;
+  const auto& pattern = subscriber.target->pattern;
+  if (pattern == nullptr) return true;
+  const Fate fate = pattern->fate;
+  const auto& health = subscriber.member->health;
+  const bool down = health != nullptr && *health == MemberHealth::kDown;
+  if (fate == Fate::kMoving || (fate == Fate::kUnknown && !down)) return true;
+  const size_t more = item != nullptr ? item->bytes + sizeof(Item) : 0;
+  const size_t oldest = std::max<size_t>(subscriber.sent, 1);
+  while (!subscriber.share.Reserve(pattern, subscriber.bytes + subscriber.awaited * sizeof(Item),
+                                   more, options_.max_queue_bytes)) {
+    if (options_.slow != PublisherOptions::Slow::kDropOldest || subscriber.queue.size() <= oldest)
+      return false;
+    Release(*Take(subscriber, oldest).item);
+    ++stats_.missed;
+  }
+  return true;
+}
+
+bool PublisherCore::HasDeparted(const Subscriber& subscriber) {
+  const auto& pattern = subscriber.target->pattern;
+  if (pattern == nullptr || subscriber.awaited > 0) return false;
+  const Duration expected_for =
+      std::max<Duration>(PatternSubscription::kExpectedFor, to_->policy().deadline);
+  return pattern->fate == PatternSubscription::Fate::kUnsubscribed ||
+         pattern->unlisted_at.load() <= Now() - expected_for;
+}
+
+void PublisherCore::ForgetDepartedPatterns() {
+  Lock lock(mutex_);
+  bool any = false;
+  for (const auto& [key, subscriber] : subscribers_) {
+    if (!HasDeparted(*subscriber)) continue;
+    subscriber->expected = false;
+    any = true;
+  }
+  if (any) {
+    // The next publication finds its audience again.
+    audience_ = nullptr;
+    matches_ = {};
+    patterns_version_ = 0;
+    addressed_.clear();
+    vanished_.clear();
+    RemoveIdleSubscribers();
+  }
+  Pump(lock);
 }
 
 }  // namespace grid::internal

@@ -26,6 +26,8 @@ constexpr std::chrono::seconds kBusyWithin{1};
 // A burst of this size opens a stream too, because each request costs a round trip. The limit for the whole
 // node leaves most of max_inflight to calls.
 constexpr size_t kBurst = 3, kMostStreamsForBursts = 10'000;
+// An acknowledgement is overdue after two round trips and this time.
+constexpr std::chrono::milliseconds kAckMargin{50};
 // Up to these, a request for each subscriber costs less than one stream for all of them.
 constexpr size_t kFewSubscribers = 4, kSmallBytes = 4096;
 
@@ -263,9 +265,13 @@ void PublisherCore::SendFrames(Member& member, const Subscribers& ready) {
   std::vector<const Item*> items;
   // What is in flight can't be dropped any more, so most of a slow subscriber's queue stays here.
   const size_t most = waits_for_slow() ? kMaxMessagesPerFrame : (options_.max_behind + 3) / 4;
+  const TimePoint overdue = Now() + to_->policy().deadline - 2 * member.round_trip - kAckMargin;
   for (const SubscriberPtr& one : ready) {
     Subscriber& subscriber = *one;
-    const size_t window = std::min({subscriber.queue.size(), subscriber.window, most});
+    // Keep messages back from a silent subscriber, because those in flight are lost with the connection.
+    const bool silent =
+        subscriber.stalled || (subscriber.sent > 0 && subscriber.deadline < overdue);
+    const size_t window = std::min({subscriber.queue.size(), silent ? 1 : subscriber.window, most});
     items.clear();
     size_t bytes = 0;
     for (; subscriber.sent < window && subscriber.sent_bytes < kMaxBytesInFlight;
@@ -382,7 +388,7 @@ void PublisherCore::OnRead(const MemberPtr& member, const std::shared_ptr<Stream
 }
 
 absl::Status PublisherCore::TakeAck(Member& member, const TopicAck& ack) {
-  member.open = true;
+  if (!std::exchange(member.open, true)) member.round_trip = Now() - member.used;
   for (const auto& [slot, count] : ack.done) {
     const auto found = member.slots.find(slot);
     if (found == member.slots.end()) continue;

@@ -578,7 +578,8 @@ void DirectoryCore::Remember(const std::string& text, const std::vector<Entry>& 
   ++stats_[&DirectoryStats::cache_limit];
 }
 
-absl::StatusOr<Watcher> DirectoryCore::Watch(Selector selector, WatchUse use) {
+absl::StatusOr<Watcher> DirectoryCore::Watch(Selector selector, WatchUse use,
+                                             Directory::NeededDespite needed) {
   if (absl::Status status = selector.Check(); !status.ok()) return status;
   const size_t all = stats_[&DirectoryStats::watches].fetch_add(1);
   if (use != WatchUse::kFeed && use != WatchUse::kPatterns &&
@@ -589,7 +590,8 @@ absl::StatusOr<Watcher> DirectoryCore::Watch(Selector selector, WatchUse use) {
     return absl::ResourceExhaustedError(
         absl::StrCat("too many watches: the limit max_watches is ", options_.limits.max_watches));
   }
-  auto watch = std::make_shared<DirectoryWatch>(shared_from_this(), std::move(selector), use);
+  auto watch = std::make_shared<DirectoryWatch>(shared_from_this(), std::move(selector), use,
+                                                std::move(needed));
   gate_->Post([self = shared_from_this(), watch] {
     self->watches_.emplace(watch.get(), watch);
     self->stopped_ ? watch->End(IoGate::StoppedError()) : watch->Start();

@@ -62,7 +62,8 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   void Start();
   // Ends everything without telling the directory. Afterwards no other thread uses `io` for it.
   void Close();
-  absl::StatusOr<Watcher> Watch(Selector selector, WatchUse use);
+  absl::StatusOr<Watcher> Watch(Selector selector, WatchUse use,
+                                Directory::NeededDespite needed = nullptr);
   DirectoryStats Stats() const;
   std::vector<std::string> LimitsReached() const;
   absl::Status RenewalError() const;

@@ -7,10 +7,12 @@
 
 namespace grid::internal {
 
-DirectoryWatch::DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector, WatchUse use)
+DirectoryWatch::DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector, WatchUse use,
+                               Directory::NeededDespite needed)
     : EventWatch(core->io(), core->gate()),
       core_(std::move(core)),
       use_(use),
+      needed_(std::move(needed)),
       view_(std::move(selector), core_->options().limits.max_watch_events, use == WatchUse::kFeed) {
 }
 
@@ -84,7 +86,8 @@ void DirectoryWatch::OnRemove(const Name& name, uint64_t epoch) {
 void DirectoryWatch::OnEnd(absl::Status why) {
   subscription_.reset();
   const bool refused = !why.ok() && !MayPass(why);
-  if (refused && use_ != WatchUse::kPatterns) return End(std::move(why));
+  if (refused && !(needed_ != nullptr ? needed_(why) : use_ == WatchUse::kPatterns))
+    return End(std::move(why));
   if (refused && !std::exchange(warned_, true)) {
     core_->Log(
         LogLevel::kWarning,

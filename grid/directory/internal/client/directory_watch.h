@@ -19,7 +19,8 @@ class DirectoryWatch final : public CreationNumber,
                              public EventWatch<WatchEvent>,
                              public SubscriptionSink {
  public:
-  DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector, WatchUse use);
+  DirectoryWatch(std::shared_ptr<DirectoryCore> core, Selector selector, WatchUse use,
+                 Directory::NeededDespite needed);
 
   void Start();
   // Ends the pause of an interrupted watch early: the directory can be reached again.
@@ -45,6 +46,7 @@ class DirectoryWatch final : public CreationNumber,
 
   const std::shared_ptr<DirectoryCore> core_;
   const WatchUse use_;
+  const Directory::NeededDespite needed_;  // may be null
   WatchView view_;
   bool interrupted_ = false, warned_ = false;
   absl::AnyInvocable<void()> applied_;  // of the last mark; null once it was called

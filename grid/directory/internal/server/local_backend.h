@@ -36,6 +36,7 @@ class LocalBackend final : public DirectoryBackend {
   std::unique_ptr<Subscription> Subscribe(const Selector& selector,
                                           SubscriptionSink& sink) override;
   std::optional<size_t> WatchesBeforeFeeds() const override { return kHostedWatchesBeforeFeeds; }
+  bool IsHosted() const override { return true; }
   bool has_followers() const override { return has_followers_; }
   void Confirm(const std::vector<Name>& names, Duration limit,
                Done<std::vector<std::string>> done) override;

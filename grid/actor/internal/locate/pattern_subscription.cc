@@ -1,0 +1,51 @@
+#include "grid/actor/internal/locate/pattern_subscription.h"
+
+#include "grid/base/if_alive.h"
+
+namespace grid::internal {
+
+void PatternSubscription::Learn(Fate news) {
+  for (Fate known = fate; known < news && !fate.compare_exchange_weak(known, news);) {
+  }
+}
+
+bool BacklogShare::Reserve(const std::shared_ptr<PatternSubscription>& of, size_t queued,
+                           size_t more, size_t limit) {
+  Release();
+  of_ = of;
+  const bool fits = of->backlog_bytes + queued + more <= limit;
+  bytes_ = queued + (fits ? more : 0);
+  of->backlog_bytes += bytes_;
+  return fits;
+}
+
+void DepartedPatterns::SetSweep(std::function<void()> sweep) {
+  const std::lock_guard lock(mutex_);
+  sweep_ = std::move(sweep);
+}
+
+void DepartedPatterns::Add(const std::shared_ptr<PatternSubscription>& unlisted, TimePoint now) {
+  unlisted->unlisted_at = now;
+  const std::lock_guard lock(mutex_);
+  if (departed_.empty()) CheckLater(now);
+  departed_.emplace_back(now, unlisted);
+}
+
+void DepartedPatterns::CheckLater(TimePoint now) {
+  const TimePoint at = now + PatternSubscription::kExpectedFor / 2;
+  alarms_->At(at, IfAlive(this, &DepartedPatterns::Check, at));
+}
+
+void DepartedPatterns::Check(TimePoint now) {
+  std::function<void()> sweep;
+  {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(departed_, [](const auto& one) { return one.second.expired(); });
+    if (departed_.empty()) return;
+    CheckLater(now);
+    if (departed_.front().first + PatternSubscription::kExpectedFor <= now) sweep = sweep_;
+  }
+  if (sweep != nullptr) sweep();
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,186 @@
+// Patterns harm no other publication: neither through their list, nor after their subscriber has gone.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "tests/scenario/actors/fleet.h"
+
+namespace grid::fleet {
+namespace {
+
+using ::testing::ElementsAre;
+
+class PatternCostsTest : public ::testing::Test {
+ protected:
+  using Slow = PublisherOptions::Slow;
+  static constexpr char kAllDevices[] = "devices/*/temp";
+  // Each topic's queue takes its ten messages, but one such limit takes only 19 of all topics.
+  static constexpr size_t kBytes = 10'000, kQueueBytes = 20 * kBytes, kMessages = 100;
+
+  // Makes `node` follow the path, by plain sends.
+  static void SendTo(Fleet& fleet, int node, const char* path) {
+    const Recipients to =
+        fleet.simulation.actors(node).To(Selector::Under(*Path::Parse(path)), Routing::All());
+    for (int i = 0; i < 3; ++i) {
+      to.Send(kLeave, std::vector<std::string>(), [](const absl::Status&) {});
+      fleet.simulation.RunFor(milliseconds(300));
+    }
+  }
+
+  // Gives each topic a publisher that has sent to the subscribers.
+  void MakePublishers(Fleet& fleet, Slow slow) {
+    fleet.Finish();
+    for (const std::string& topic : topics_) {
+      const Recipients to = fleet.simulation.actors(kOtherHost)
+                                .To(Selector::Under(*Path::Parse(topic)), Routing::All());
+      publishers_.emplace_back(to, PublisherOptions{.max_queue_bytes = kQueueBytes, .slow = slow});
+      fleet.PublishBy(publishers_.back(), topic, kOtherHost);
+    }
+    fleet.simulation.RunFor(seconds(1));
+  }
+  // Publishes kMessages, and returns how many are queued afterwards.
+  size_t Flood(Fleet& fleet, Duration pause = milliseconds(5)) {
+    const size_t each = kMessages / topics_.size();
+    for (size_t i = 0; i < kMessages; ++i) {
+      fleet.PublishBy(publishers_[i / each], topics_[i / each], kOtherHost, kBytes);
+      fleet.simulation.RunFor(pause);
+    }
+    fleet.simulation.RunFor(seconds(3));
+    size_t queued = 0;
+    for (const Publisher& publisher : publishers_) {
+      queued += each - publisher.Stats().missed;
+      EXPECT_EQ(publisher.Stats().given_up, 0u);
+    }
+    publishers_.clear();
+    return queued;
+  }
+  static void CrashAndRestart(Fleet& fleet) {
+    fleet.simulation.Crash(kHost);
+    fleet.Settle(seconds(20));
+  }
+
+  const std::vector<std::string> topics_ = DeviceTopics(10);
+  const std::vector<Slow> all_rules_ = {Slow::kWaitFor, Slow::kDropOldest, Slow::kDropNewest,
+                                        Slow::kGiveUp};
+  std::vector<Publisher> publishers_;
+};
+
+TEST_F(PatternCostsTest, FirstPublicationReachesPatternsWithoutALeader) {
+  // Without handles, the node follows the path with a feed.
+  for (const size_t max_handles : {size_t{1'000}, size_t{0}}) {
+    Fleet fleet({.node = {.actor_limits = {.max_handles = max_handles}}});
+    const Listener& literal = fleet.Subscribe({.filters = {"shop/orders"}});
+    const Listener& pattern = fleet.Subscribe({.filters = {"shop/**"}});
+    fleet.Finish();
+    SendTo(fleet, kOtherHost, "shop/orders");
+    fleet.simulation.Crash(fleet.simulation.Leaders().at(0));
+    fleet.simulation.RunFor(seconds(1));
+    fleet.Publish("shop/orders", kOtherHost);
+    EXPECT_LT(fleet.Finish(), seconds(4)) << max_handles;
+    EXPECT_THAT(literal.lines, ElementsAre(0));
+    EXPECT_THAT(pattern.lines, ElementsAre(0));
+  }
+}
+
+TEST_F(PatternCostsTest, NewPatternsCauseNoRetriesToACrashedSubscriber) {
+  Fleet fleet({});
+  fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});
+  fleet.WarmUp(topics_, kOtherHost);
+  fleet.simulation.Crash(kHost);
+  fleet.simulation.RunFor(seconds(1));
+  for (const std::string& topic : topics_) fleet.Publish(topic, kOtherHost);
+  fleet.simulation.RunFor(seconds(2));
+  const auto retries_beside = [&](const char* suffix) {
+    const uint64_t before = fleet.simulation.actors(kOtherHost).Stats().retries;
+    for (int i = 0; i < 20; ++i) {
+      fleet.Subscribe({.filters = {absl::StrCat("session/", i, suffix)}, .node = kOtherHost});
+      fleet.simulation.RunFor(milliseconds(100));
+    }
+    return fleet.simulation.actors(kOtherHost).Stats().retries - before;
+  };
+  const uint64_t polls = retries_beside("/literal");
+  EXPECT_GT(polls, 0u);
+  EXPECT_LE(retries_beside("/**"), polls + topics_.size());
+}
+
+TEST_F(PatternCostsTest, CrashedSubscriberGetsOneLimitAcrossTopicsAndIsNotEvicted) {
+  for (const Slow slow : all_rules_) {
+    Fleet fleet({});
+    fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});
+    MakePublishers(fleet, slow);
+    CrashAndRestart(fleet);
+    EXPECT_EQ(Flood(fleet), 19u) << static_cast<int>(slow);
+  }
+}
+
+TEST_F(PatternCostsTest, LimitAcrossTopicsAlsoTrimsABurstToAKilledActor) {
+  Fleet fleet({});
+  const Listener& listener = fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});
+  MakePublishers(fleet, Slow::kWaitFor);
+  listener.handle->Stop(StopMode::kKill, asio::detached);
+  fleet.simulation.RunFor(seconds(1));
+  EXPECT_EQ(Flood(fleet, /*pause=*/{}), 19u);
+}
+
+TEST_F(PatternCostsTest, LimitAcrossTopicsAppliesWhileADeadMemberIsStillListed) {
+  Fleet fleet({.node = {.lease = seconds(60)}});
+  fleet.simulation.RunFor(seconds(60));
+  fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});
+  MakePublishers(fleet, Slow::kWaitFor);
+  fleet.simulation.Crash(kHost);
+  fleet.simulation.RunFor(seconds(30));
+  EXPECT_EQ(Flood(fleet), 19u);
+}
+
+TEST_F(PatternCostsTest, LiteralMovingAndSlowSubscribersKeepALimitForEachTopic) {
+  enum { kLiteral, kMoving, kSlow };
+  for (const int kind : {kLiteral, kMoving, kSlow}) {
+    Fleet fleet({});
+    fleet.Subscribe({.filters = kind == kLiteral ? topics_ : std::vector<std::string>{kAllDevices},
+                     .form = Form::kActor,
+                     .work = milliseconds(kind == kSlow ? 50 : 0)});
+    MakePublishers(fleet, Slow::kDropNewest);
+    if (kind == kLiteral) CrashAndRestart(fleet);
+    if (kind == kMoving) fleet.simulation.Stop(kHost);
+    EXPECT_EQ(Flood(fleet), kMessages) << kind;
+  }
+}
+
+TEST_F(PatternCostsTest, OneTopicLearnsForAllThatASubscriberHasLeft) {
+  Fleet fleet({});
+  Listener& listener = fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});
+  fleet.WarmUp(topics_, kOtherHost);
+  fleet.Unsubscribe(listener);
+  fleet.simulation.RunFor(seconds(1));
+  fleet.WarmUp({topics_[0]}, kOtherHost);
+  const uint64_t before = fleet.simulation.actors(kHost).Stats().missing;
+  fleet.WarmUp(topics_, kOtherHost);
+  EXPECT_EQ(fleet.simulation.actors(kHost).Stats().missing, before);
+}
+
+TEST_F(PatternCostsTest, QuietTopicsReleaseAnEndedSubscriberAndKeepTheOthers) {
+  Fleet fleet({});
+  Listener& leaves = fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});
+  const Listener& stays = fleet.Subscribe({.filters = {"devices/**"}});
+  fleet.WarmUp(topics_, kOtherHost);
+  auto& system = static_cast<internal::SystemCore&>(fleet.simulation.actors(kOtherHost).host());
+  std::weak_ptr<internal::Candidate> known;
+  for (const auto& one : system.env()->locations().Patterns()->Match(topics_[0]).selected) {
+    if (one->follows_actor) known = one;
+  }
+  fleet.Unsubscribe(leaves);
+  fleet.simulation.RunFor(seconds(55));
+  EXPECT_FALSE(known.expired());
+  fleet.simulation.RunFor(seconds(10));
+  EXPECT_TRUE(known.expired());
+  fleet.WarmUp(topics_, kOtherHost);
+  EXPECT_EQ(fleet.simulation.actors(kHost).Stats().missing, 0u);
+  EXPECT_EQ(stays.lines.size(), fleet.lines.size());
+}
+
+}  // namespace
+}  // namespace grid::fleet

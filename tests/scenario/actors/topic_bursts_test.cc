@@ -1,0 +1,122 @@
+// A burst opens a topic's stream. That stream must cost neither the topic nor other streams anything later.
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+#include "handlers/stream_handler.h"
+#include "tests/scenario/actors/fleet.h"
+
+namespace grid::fleet {
+namespace {
+
+constexpr StreamHandler<std::string, std::string, NoPayload> kFleetUpload{HandlerId{2}};
+
+class TopicBurstsTest : public ::testing::Test {
+ protected:
+  // A hundred default windows exceed this limit on windows, as 2,000 exceed the default one.
+  static Fleet::Options FarApart() {
+    Fleet::Options options{.network = Fleet::WithRoundTrip(milliseconds(100))};
+    options.network.window_bytes = size_t{64} << 20;
+    options.node.manager.limits.max_window_bytes = size_t{4} << 20;
+    return options;
+  }
+
+  // Leaves an idle stream from kOtherHost to kHost for each of a hundred topics.
+  static void BurstToManyTopics(Fleet& fleet) {
+    const std::vector<std::string> topics = DeviceTopics(100);
+    fleet.Subscribe({.filters = {"devices/**"}});
+    fleet.WarmUp(topics, kOtherHost);
+    for (const std::string& topic : topics) {
+      for (int i = 0; i < 3; ++i) fleet.Publish(topic, kOtherHost);
+    }
+    fleet.Finish();
+    fleet.simulation.RunFor(seconds(1));
+  }
+
+  static asio::awaitable<absl::Status> ReadAll(const std::string&,
+                                               TypedStream<NoPayload, std::string>& stream,
+                                               RequestContext&) {
+    for (;;) {
+      const auto read = co_await stream.Read();
+      if (!read.ok() || !read->has_value()) co_return read.status();
+    }
+  }
+  static asio::awaitable<void> WriteAll(Connection to, int& pending) {
+    auto stream = kFleetUpload.Open(to, std::string()).value();
+    const std::string piece(size_t{64} << 10, 'u');
+    absl::Status status;
+    for (int i = 0; i < 64; ++i) status.Update(co_await stream.Write(piece));
+    stream.CloseSend();
+    const auto end = co_await stream.Read();
+    status.Update(end.status());
+    EXPECT_EQ(status, absl::OkStatus());
+    --pending;
+  }
+  static Duration TimeOfUpload(Fleet& fleet, int from, int to) {
+    ++fleet.pending;
+    fleet.simulation.cluster().Spawn(
+        WriteAll(fleet.simulation.cluster().Peer(from, to), fleet.pending));
+    return fleet.Finish();
+  }
+  static Duration TimeOfLargeBurst(Fleet& fleet, const std::string& topic) {
+    fleet.Subscribe({.filters = {topic}});
+    fleet.WarmUp({topic}, kOtherHost);
+    for (int i = 0; i < 100; ++i) fleet.Publish(topic, kOtherHost, 50'000);
+    return fleet.Finish();
+  }
+};
+
+TEST_F(TopicBurstsTest, FrozenSubscriberOfAQuietTopicLosesOneMessage) {
+  Fleet fleet({});
+  const Listener& listener = fleet.Subscribe({.filters = {"room/1"}});
+  fleet.WarmUp({"room/1"}, kOtherHost);
+  for (int i = 0; i < 4; ++i) fleet.Publish("room/1", kOtherHost);
+  fleet.simulation.RunFor(seconds(2));
+  fleet.simulation.SetSuspended(kHost, true);
+  for (int i = 0; i < 220; ++i) {
+    fleet.Publish("room/1", kOtherHost);
+    fleet.simulation.RunFor(milliseconds(100));
+  }
+  fleet.Settle(seconds(15));
+  EXPECT_GE(listener.lines.size(), fleet.lines.size() - 1);
+}
+
+TEST_F(TopicBurstsTest, SteadyTopicDoesNotWaitForAcknowledgementsOnALongLink) {
+  Fleet fleet(FarApart());
+  fleet.Subscribe({.filters = {"room/1"}});
+  fleet.WarmUp({"room/1"}, kOtherHost);
+  for (int i = 0; i < 4; ++i) fleet.Publish("room/1", kOtherHost);
+  fleet.Finish();
+  const size_t first = fleet.lines.size();
+  for (int i = 0; i < 20; ++i) {
+    fleet.Publish("room/1", kOtherHost);
+    fleet.simulation.RunFor(milliseconds(70));
+  }
+  fleet.Finish();
+  for (size_t i = first; i < fleet.lines.size(); ++i)
+    EXPECT_LT(fleet.lines[i].took, milliseconds(110)) << i;
+}
+
+TEST_F(TopicBurstsTest, IdleTopicStreamsSlowNoUploadInEitherDirection) {
+  Fleet fleet(FarApart());
+  for (const int node : {kHost, kOtherHost})
+    ASSERT_EQ(kFleetUpload.Register(fleet.simulation.cluster().manager(node), &ReadAll),
+              absl::OkStatus());
+  const Duration alone = TimeOfUpload(fleet, kOtherHost, kHost);
+  BurstToManyTopics(fleet);
+  EXPECT_LE(TimeOfUpload(fleet, kOtherHost, kHost), alone * 11 / 10);
+  EXPECT_LE(TimeOfUpload(fleet, kHost, kOtherHost), alone * 11 / 10);
+}
+
+TEST_F(TopicBurstsTest, BurstOfLargeMessagesIsFastAloneAndBesideIdleTopicStreams) {
+  Fleet fleet(FarApart());
+  const Duration alone = TimeOfLargeBurst(fleet, "pictures/1");
+  EXPECT_LT(alone, seconds(1));
+  BurstToManyTopics(fleet);
+  EXPECT_LE(TimeOfLargeBurst(fleet, "pictures/2"), alone);
+  EXPECT_EQ(fleet.FirstError(), absl::OkStatus());
+}
+
+}  // namespace
+}  // namespace grid::fleet

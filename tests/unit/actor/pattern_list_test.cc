@@ -1,0 +1,210 @@
+// How a node gets its list of patterns: in pages from etcd, and despite refusals.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <boost/json/serialize.hpp>
+#include <iterator>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/internal/topic_filter.h"
+#include "grid/actor/publisher.h"
+#include "grid/directory/directory_client.h"
+#include "grid/directory/internal/etcd/etcd_backend.h"
+#include "grid/directory/internal/etcd/etcd_keys.h"
+#include "grid/loop/alarms.h"
+#include "grid/testing/capture_log.h"
+#include "tests/unit/actor/recipients_fixture.h"
+
+namespace grid::internal {
+namespace {
+
+// Serves ranges over a slow link, and never responds to a watch. Each response has a later revision.
+class SlowEtcd final : public HttpClient {
+ public:
+  explicit SlowEtcd(std::shared_ptr<Alarms> alarms) : alarms_(std::move(alarms)) {}
+  ~SlowEtcd() override { alarms_->Close(); }
+
+  std::unique_ptr<HttpExchange> Post(HttpPost post,
+                                     absl::AnyInvocable<void(std::string_view)> on_part,
+                                     absl::AnyInvocable<void(absl::StatusOr<int>)> done) override {
+    const json::object request = EtcdParse(post.body).value();
+    if (post.target == "/v3/watch") {
+      if (EtcdBytes(JsonObject(request, "create_request"), "key").starts_with("p/grid-patterns"))
+        watched_from = JsonNumber(JsonObject(request, "create_request"), "start_revision");
+      return std::make_unique<HttpExchange>();
+    }
+    const bool refused = request.contains("revision") && std::exchange(compacts, false);
+    std::string body = refused ? R"({"error":"compacted","code":11})" : Page(request);
+    const Duration takes = milliseconds(body.size() / bytes_per_ms);
+    timeouts += takes > post.limit;
+    alarms_->After(std::min(takes, post.limit),
+                   [late = takes > post.limit, refused, body = std::move(body),
+                    on_part = std::move(on_part), done = std::move(done)]() mutable {
+                     if (late) return done(absl::DeadlineExceededError("no response in time"));
+                     on_part(body);
+                     done(refused ? 400 : 200);
+                   });
+    return std::make_unique<HttpExchange>();
+  }
+  HttpStats Stats() const override { return {}; }
+
+  std::map<std::string, std::string> table;
+  size_t bytes_per_ms = 50;
+  bool compacts = false;  // the revision of the next list
+  size_t timeouts = 0;
+  uint64_t listed_at = 0, watched_from = 0;  // the revisions of the last list of patterns
+
+ private:
+  std::string Page(const json::object& request) {
+    const std::string end = EtcdBytes(request, "range_end");
+    const uint64_t limit = JsonNumber(request, "limit");
+    json::array pairs;
+    auto at = table.lower_bound(EtcdBytes(request, "key"));
+    const auto more = [&] { return at != table.end() && at->first < end; };
+    ++revision_;
+    if (more() && at == table.begin()) {
+      listed_at = revision_;
+    } else if (more()) {
+      EXPECT_EQ(JsonNumber(request, "revision"), listed_at);
+    }
+    for (; more() && (limit == 0 || pairs.size() < limit); ++at) {
+      pairs.push_back(json::object{{"key", EtcdBase64(at->first)},
+                                   {"value", EtcdBase64(at->second)},
+                                   {"create_revision", 1}});
+    }
+    return json::serialize(json::object{{"header", json::object{{"revision", revision_}}},
+                                        {"kvs", std::move(pairs)},
+                                        {"more", more()}});
+  }
+
+  const std::shared_ptr<Alarms> alarms_;
+  uint64_t revision_ = 1;
+};
+
+class PatternListTest : public RecipientsTest {
+ protected:
+  static constexpr size_t kPatterns = 1'000;
+
+  // The list has about 240 kB, and takes 5 s.
+  void UseEtcd(size_t max_answer_bytes = EtcdOptions().max_answer_bytes) {
+    auto http = std::make_unique<SlowEtcd>(std::make_shared<Alarms>(io_, clock_));
+    etcd_ = http.get();
+    for (size_t i = 0; i < kPatterns; ++i) {
+      etcd_->table[absl::StrCat("p/grid-patterns/r/", 1'000 + i, "!1-1")] =
+          etcd::ValueText("http://m1:1", 1, 1, Holding::kShared,
+                          {{kPattern, i % 100 == 99 ? "r/**" : "r/other/**"}}, 0);
+    }
+    auto gateway = std::make_shared<EtcdGateway>(
+        clock_, EtcdOptions{.endpoints = {"http://a:1"}, .max_answer_bytes = max_answer_bytes},
+        std::move(http));
+    DirectoryOptions options = OptionsOf("self");
+    options.client = true;
+    Use(MakeDirectory(options, std::make_unique<EtcdBackend>(io_, gateway, "p/", options.lease,
+                                                             options.attempt))
+            .value());
+  }
+  DirectoryOptions OptionsOf(const char* member) {
+    DirectoryOptions options;
+    options.io = &io_;
+    options.member = member;
+    options.clock = clock_;
+    options.log = log_;
+    options.seed = 1;
+    return options;
+  }
+  void Use(std::unique_ptr<Directory> directory) {
+    env_->Close();
+    directories_["self"] = std::move(directory);
+    Open({});
+    post_->script = [](const FakeCarrier::Sent&) { return LetterOutcome(Buffer()); };
+  }
+  Recipients Topic() {
+    return Recipients(RecipientsCore::Make(env_, Selector::Under(*Path::Parse("r/k")),
+                                           Routing::All(), {}, std::nullopt));
+  }
+  // Returns the number of subscribers that were reached.
+  absl::StatusOr<size_t> Publish() {
+    testing::Probe<absl::StatusOr<PublishReport>> report("Publish");
+    Publisher(Topic()).Publish(kNote, 1, report.Handler());
+    while (!report.done()) RunFor(milliseconds(100));
+    if (!report.value().ok()) return report.value().status();
+    return report.value()->reached.size();
+  }
+  void FollowTopic() {
+    env_->locations().Of(Selector::Under(*Path::Parse("r/k")))->Follow();
+    RunFor(seconds(1));
+  }
+
+  const std::shared_ptr<testing::CaptureLog> log_ = std::make_shared<testing::CaptureLog>(clock_);
+  SlowEtcd* etcd_ = nullptr;
+};
+
+TEST_F(PatternListTest, LongListArrivesAtOneRevisionWithoutATimeout) {
+  UseEtcd();
+  EXPECT_EQ(Publish().value(), kPatterns / 100);
+  EXPECT_EQ(etcd_->timeouts, 0u);
+  EXPECT_EQ(etcd_->watched_from, etcd_->listed_at);
+}
+
+TEST_F(PatternListTest, ListContinuesAfterAPageHasTimedOut) {
+  UseEtcd();
+  // Keys that are no registrations make the second page too long.
+  for (int i = 0; i < 300; ++i)
+    etcd_->table[absl::StrCat("p/grid-patterns/r/1200?", i)] = std::string(1'200, 'x');
+  EXPECT_EQ(Publish().value(), kPatterns / 100);
+  EXPECT_GT(etcd_->timeouts, 0u);
+}
+
+TEST_F(PatternListTest, WatchBeginsItsListAgainAfterACompaction) {
+  UseEtcd();
+  etcd_->compacts = true;
+  Watcher watcher = At("self").Watch(Selector::Under(*Path::Parse(kPatternsPath))).value();
+  testing::Probe<absl::StatusOr<WatchEvent>> event("Next");
+  watcher.Next(event.Handler());
+  RunFor(seconds(8));
+  ASSERT_TRUE(event.done());
+  EXPECT_EQ(event.value().value().entries.size(), kPatterns);
+}
+
+TEST_F(PatternListTest, PublicationsNameTheLimitUntilTheListFits) {
+  UseEtcd(/*max_answer_bytes=*/200'000);
+  for (int i = 0; i < 2; ++i)
+    EXPECT_THAT(Publish().status().ToString(), ::testing::HasSubstr("max_answer_bytes (200000)"));
+  EXPECT_EQ(At("self").Stats().answer_limit, 1u);
+  etcd_->table.erase(std::next(etcd_->table.begin(), 500), etcd_->table.end());
+  RunFor(seconds(10));
+  EXPECT_EQ(Publish().value(), 5u);
+}
+
+TEST_F(PatternListTest, NodeThatOnlyFollowsATopicReadsNoPatternsFromEtcd) {
+  UseEtcd();
+  FollowTopic();
+  EXPECT_EQ(etcd_->listed_at, 0u);
+}
+
+TEST_F(PatternListTest, RefusedWatchWarnsOnlyAtTheFirstPublicationWhichFindsThePatterns) {
+  LocalDirectory table({.io = &io_, .limits = {.max_watches = 1}, .clock = clock_});
+  directories_["m1"] = table.Join(OptionsOf("m1")).value();
+  Use(table.Join(OptionsOf("self")).value());
+  const Watcher takes_the_limit =
+      At("m1").WatchPatterns(Selector::Under(*Path::Parse(kPatternsPath))).value();
+  FollowTopic();
+  EXPECT_EQ(At("self").Stats().watches_interrupted, 0u);
+  EXPECT_EQ(table.Stats().watch_limit, 2u) << "the watches of the topic and of the patterns";
+  EXPECT_THAT(log_->Text(), ::testing::Not(::testing::HasSubstr("wildcard")));
+  const Registration pattern =
+      Register("m1", "grid-patterns/r/1", Holding::kShared, {{kPattern, "r/**"}});
+  EXPECT_EQ(Publish().value(), 1u);
+  EXPECT_THAT(log_->Text(), ::testing::HasSubstr("wildcard"));
+  env_->Close();
+  directories_.clear();
+  testing::Drain(io_);
+}
+
+}  // namespace
+}  // namespace grid::internal
