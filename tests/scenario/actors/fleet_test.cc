@@ -62,6 +62,21 @@ TEST(FleetTest, FrozenPublisherDelaysOneSubscriptionAndIsAwaitedAgainAfterwards)
   EXPECT_EQ(fleet.Unconfirmed(), 100u);
 }
 
+TEST(FleetTest, LeaderChangeEndsAWaitingSubscriptionUnconfirmed) {
+  Fleet fleet({});
+  fleet.WarmUp({kRoom});
+  fleet.simulation.SetSuspended(kClient, true);
+  const Listener& listener = fleet.Subscribe({.filters = {kRoom}});
+  fleet.simulation.RunFor(milliseconds(50));
+  ASSERT_EQ(listener.confirmed, kNever);
+  fleet.simulation.Stop(fleet.simulation.Leaders().at(0));
+  fleet.Finish();
+  EXPECT_NE(listener.confirmed, kNever);
+  EXPECT_EQ(fleet.Unconfirmed(), 1u);
+  EXPECT_EQ(fleet.simulation.cluster().log(kHost).Count("the directory leader has changed"), 1u);
+  fleet.Settle(seconds(2));
+}
+
 TEST(FleetTest, DistantPublisherUsesUpTheCreditExceptInTheTokenForm) {
   Fleet fleet({.network = Fleet::WithRoundTrip(kRoundTrip)});
   fleet.WarmUp({kRoom});

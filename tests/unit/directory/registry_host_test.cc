@@ -6,6 +6,9 @@
 #include <boost/asio/io_context.hpp>
 #include <chrono>
 #include <memory>
+#include <optional>
+#include <string>
+#include <vector>
 
 #include "grid/testing/virtual_clock.h"
 
@@ -70,6 +73,34 @@ TEST_F(RegistryHostTest, WatchOfAReplacedTableFails) {
   host_->Open({.last_epoch = 200}, until_);
   EXPECT_TRUE(absl::IsUnavailable(watch->Take().status()));
   EXPECT_EQ(host_->Stats().watches, 0u);
+}
+
+// The publishers may watch another leader by now, so their absence here confirms nothing.
+TEST_F(RegistryHostTest, FormerLeaderConfirmsNoSubscription) {
+  boost::asio::io_context io;
+  host_->StartTimer(io);
+  std::optional<std::vector<std::string>> late;
+  const auto confirm = [&] {
+    late.reset();
+    host_->Confirm({*Name::Parse("a/b/1"), *Name::Parse("a/b/2")}, "a",
+                   [&](const std::vector<std::string>& nodes) { late = nodes; });
+  };
+  const std::vector<std::string> both_unconfirmed = {"", ""};
+  const Selector topic = Selector::Under(*Path::Parse("a/b"));
+  auto watch = host_
+                   ->StartWatch(
+                       topic, WatchUse::kCache, [] {}, "publisher")
+                   .value();
+  confirm();
+  EXPECT_EQ(late, std::nullopt);
+  host_->Close({"next"});
+  watch.reset();
+  EXPECT_EQ(late, both_unconfirmed);
+
+  confirm();
+  EXPECT_EQ(late, both_unconfirmed);
+  host_->StopTimer(io);
+  testing::Drain(io);
 }
 
 }  // namespace
