@@ -15,6 +15,9 @@ from run_results import Result, Results
 
 References = dict[str, Results]  # by release
 
+# A class that both libraries miss equally often has so many more misses in eight runs with a chance of about 1 %.
+MARGIN = 5
+
 
 class Miss(NamedTuple):
     reason: str  # "failures", "rate" or "latency"
@@ -63,3 +66,24 @@ def misses(references: References, runs: list[Results]) -> dict[int, Miss]:
         if last and all(earlier):
             found[number] = last
     return found
+
+
+def count_misses(references: References, number: int, like: Miss, runs: list[Results]) -> int:
+    """The runs in which a class misses. If its miss was failures, a run that is only slow does not count."""
+    found = (find_miss(references, number, run[number]) for run in runs)
+    return sum(miss is not None and (miss.reason == "failures" or like.reason != "failures") for miss in found)
+
+
+def is_far_worse(tested: Result, control: Result) -> bool:
+    return (tested.success_share() < control.success_share() / 2 or tested.rate < control.rate / 2
+            or control.success_share() > 0 and min(tested.latency, tested.undisturbed_latency) > latency_limit(control))
+
+
+def does_worse(references: References, number: int, miss: Miss, tested: list[Results], controls: list[Results]) -> bool:
+    """Compares equally many runs of a class that the release misses too.
+
+    The tested library does worse if it misses far more often, or if each of its runs is far worse than each control.
+    """
+    ours, theirs = (count_misses(references, number, miss, runs) for runs in (tested, controls))
+    return ours >= theirs + MARGIN or all(
+        is_far_worse(run[number], control[number]) for run in tested for control in controls)

@@ -20,6 +20,9 @@ class Result:
     def succeeds(self, percent: int) -> bool:
         return 100 * self.outcomes.get(OK, 0) >= percent * sum(self.outcomes.values()) > 0
 
+    def success_share(self) -> float:
+        return self.outcomes.get(OK, 0) / max(1, sum(self.outcomes.values()))
+
     def __str__(self) -> str:
         """Errors that differ only in their numbers are counted together."""
         similar = collections.defaultdict(list)
