@@ -1,9 +1,11 @@
 # shellcheck shell=bash
 # To be sourced by scripts whose functions step_NAME are checks. Needs bash.
 #
-# run_steps FOLDER STEP...: runs each, with its output in FOLDER/STEP.log too. Ends at the first failure, or with
-# GRID_KEEP_GOING=1 runs the others all the same and fails at the end. FOLDER/summary has a line for each step,
-# with its seconds and those of all processors, and one for all. A step that returns 77 is skipped.
+# run_steps FOLDER STEP...: installs what is missing, and runs each step, with its output in FOLDER/STEP.log too. Ends
+# at the first failure, or with GRID_KEEP_GOING=1 runs the others all the same and fails at the end. FOLDER/summary has
+# a line for each step, with its seconds and those of all processors, and one for all.
+. tools/dev/jobs.sh
+
 run_steps() {
   local logs=$1 step begin worked verdict failed=0 start=$SECONDS
   shift
@@ -15,13 +17,12 @@ run_steps() {
   done
   mkdir -p "$logs"
   : >"$logs/summary"
+  grid_setup --tests || return
   for step in "$@"; do
     echo "=== $step"
     begin=$SECONDS worked=$(processor_seconds)
     if (set -o pipefail && "step_$step" 2>&1 | tee "$logs/$step.log"); then
       verdict=passed
-    elif [ $? -eq 77 ]; then
-      verdict=skipped
     else
       verdict=FAILED
       failed=1

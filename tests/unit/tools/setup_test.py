@@ -1,4 +1,4 @@
-"""Tests tools/setup and tools/test without root, on a PATH with fake compilers and package managers."""
+"""Tests tools/setup and the scripts that call it without root, on a PATH with fake compilers and package managers."""
 import pathlib
 import shutil
 import subprocess
@@ -7,15 +7,20 @@ import tempfile
 import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
-SCRIPTS = ("setup", "test", "dev/setup_portable", "dev/conda.sh", "dev/jobs.sh")
-UTILITIES = ("cat", "cut", "date", "dirname", "grep", "mkdir", "mktemp", "rm", "sed", "sort")
+SCRIPTS = ("setup", "test", "check", "../.ci/run", "dev/setup_portable", "dev/conda.sh", "dev/jobs.sh", "dev/steps.sh")
+UTILITIES = ("cat", "cut", "date", "dirname", "env", "getconf", "grep", "mkdir", "mktemp", "rm", "sed", "sort", "tee",
+             "xargs")
+LISTS_LOCK = "E: Could not get lock /var/lib/apt/lists/lock. It is held by process 7 (apt-get)"
+INSTALL_LOCKS = ("E: Could not get lock /var/lib/dpkg/lock-frontend. It is held by process 7 (unattended-upgr)",
+                 "E: Could not get lock /var/cache/apt/archives/lock. It is held by process 7 (apt-get)",
+                 "dpkg: error: dpkg database lock was locked by another process with pid 7")
 
 
-class SetupTest(unittest.TestCase):
+class FakeMachine(unittest.TestCase):
     def setUp(self) -> None:
         self.root = pathlib.Path(tempfile.mkdtemp(prefix="user's tree "))
         self.addCleanup(shutil.rmtree, self.root)
-        for folder in ("bin", "tools/dev", "build/release"):
+        for folder in ("bin", ".ci", "tools/dev", "tests/model", "build/release"):
             (self.root / folder).mkdir(parents=True)
         for name in SCRIPTS:
             shutil.copy(HERE.parents[2] / "tools" / name, self.root / "tools" / name)
@@ -23,8 +28,8 @@ class SetupTest(unittest.TestCase):
             (self.root / "bin" / name).symlink_to(str(shutil.which(name)))
         self.fake("id", "echo 1000")
 
-    def fake(self, name: str, body: str = "") -> None:
-        path = self.root / "bin" / name
+    def fake(self, name: str, body: str = "", folder: str = "bin") -> None:
+        path = self.root / folder / name
         path.write_text(f"#!/bin/sh\n{body}\n")
         path.chmod(0o755)
 
@@ -33,13 +38,19 @@ class SetupTest(unittest.TestCase):
         for name in ("cmake", "ctest", "ninja", "pkg-config"):
             self.fake(name)
 
-    def run_tool(self, name: str, status: int, **variables: str) -> str:
+    def run_tool(self, name: str, status: int, *arguments: str, **variables: str) -> str:
         environment = {"PATH": str(self.root / "bin"), "HOME": str(self.root), "GRID_JOBS": "1", **variables}
-        done = subprocess.run([self.root / "tools" / name], env=environment, text=True, check=False,
+        done = subprocess.run([self.root / "tools" / name, *arguments], env=environment, text=True, check=False,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         self.assertEqual(done.returncode, status, done.stdout)
         return done.stdout
 
+    def calls(self) -> list[str]:
+        """The lines that the fakes have added to ~/calls."""
+        return (self.root / "calls").read_text().splitlines()
+
+
+class SetupTest(FakeMachine):
     def test_missing_programs_are_listed_with_or_without_debian_and_sudo(self) -> None:
         for failing in ("nothing", "dpkg-query", "sudo"):
             self.fake(failing, "exit 1")
@@ -88,6 +99,92 @@ class SetupTest(unittest.TestCase):
         python = {"PYTHON": sys.executable, "PYTHONPATH": str(HERE)}
         self.assertIn("skipped: Store.test_put needs etcd", self.run_tool("test", 0, **python))
         self.assertIn("needs etcd", self.run_tool("test", 1, REQUIRE="1", **python))
+
+
+class AptLockTest(FakeMachine):
+    def setUp(self) -> None:
+        super().setUp()
+        (self.root / ".deps/usr/include").mkdir(parents=True)
+        (self.root / ".deps/usr/include/msgpack.hpp").touch()
+        self.fake("dpkg-query", "exit 1")
+        self.fake("sudo", 'case $1 in env) exec "$@" ;; esac')
+        self.fake("sleep", 'echo "sleep $1" >>"$HOME/calls"')
+        for name in ("apt-cache", "systemctl", "micromamba"):
+            self.fake(name)
+
+    def fake_apt(self, command: str, error: str, times: int) -> None:
+        """The command fails so often. Like apt, the fake translates its errors."""
+        self.fake("apt-get", f"""
+            for word; do case $word in update | install | download) command=$word ;; esac; done
+            echo $command >>"$HOME/calls"
+            [ $command != download ] || grep -q update "$HOME/calls" || exit 100
+            [ $command = {command} ] && [ "$(grep -c {command} "$HOME/calls")" -le {times} ] || exit 0
+            if [ "$LC_ALL" = C ]; then echo '{error}'; else echo 'E: Sperre'; fi >&2
+            exit 100""")
+
+    def test_update_waits_for_the_lock_of_the_lists_and_says_so_once(self) -> None:
+        self.fake_apt("update", LISTS_LOCK, 2)
+        output = self.run_tool("setup", 0, LANGUAGE="de")
+        self.assertEqual(output.count(f"waiting up to 15 minutes for apt's lock: {LISTS_LOCK[3:]}\n"), 1)
+        self.assertEqual(self.calls(), ["update", "sleep 5", "update", "sleep 5", "update", "install"])
+        self.assertFalse((self.root / "build/env.sh").exists())
+
+    def test_install_waits_for_each_of_its_locks(self) -> None:
+        for lock in INSTALL_LOCKS:
+            (self.root / "calls").write_text("")
+            self.fake_apt("install", lock, 1)
+            self.assertIn("waiting up to", self.run_tool("setup", 0))
+            self.assertEqual(self.calls(), ["update", "install", "sleep 5", "install"])
+
+    def test_the_update_before_a_download_waits_too(self) -> None:
+        shutil.rmtree(self.root / ".deps")
+        self.fake("dpkg-query", "echo installed")
+        for name in ("dpkg-deb", "cp", "mv"):
+            self.fake(name)
+        self.fake_apt("update", LISTS_LOCK, 1)
+        self.run_tool("setup", 0)
+        self.assertEqual(self.calls(), ["download", "update", "sleep 5", "update", "download"])
+
+    def test_a_lasting_lock_fails_after_15_minutes_and_selects_no_other_packages(self) -> None:
+        self.fake_build_tools()
+        self.fake_apt("update", LISTS_LOCK, 1000)
+        self.assertIn("still locked after 15 minutes", self.run_tool("setup", 1))
+        self.assertEqual(self.calls().count("sleep 5"), 15 * 60 // 5)
+        self.assertFalse((self.root / "build/env.sh").exists())
+
+    def test_another_error_selects_other_packages_without_a_wait(self) -> None:
+        self.fake_build_tools()
+        self.fake_apt("update", "E: Could not open lock file /var/lib/apt/lists/lock - open (13: Permission denied)", 1)
+        self.assertIn("Permission denied", self.run_tool("setup", 0))
+        self.assertEqual(self.calls(), ["update"])
+        self.assertTrue((self.root / "build/env.sh").exists())
+
+
+class StepsTest(FakeMachine):
+    def setUp(self) -> None:
+        super().setUp()
+        for name in ("tools/setup", "tools/test", "tests/model/run", "bin/clang-format", *(
+                f"tools/dev/{name}" for name in ("block_device", "lint.py", "tidy", "docs", "headers", "alone"))):
+            self.fake(name, f'echo {name} "$@" >>"$HOME/calls"', ".")
+        self.fake("git")
+        self.fake("changed", "echo changed.h", "tools/dev")
+
+    def test_check_sets_up_a_fresh_clone_before_its_first_step(self) -> None:
+        self.run_tool("check", 0, "headers")
+        self.assertEqual(self.calls(), ["tools/setup --tests", "tools/dev/headers"])
+
+    def test_no_step_runs_after_a_failed_setup(self) -> None:
+        self.fake("setup", "exit 1", "tools")
+        self.assertNotIn("=== headers", self.run_tool("check", 1, "headers"))
+
+    def test_ci_runs_the_tests_once_and_every_step_after_an_hour(self) -> None:
+        self.run_tool("../.ci/run", 0, SECONDS="4000")
+        self.assertEqual([call for call in self.calls() if call.startswith("tools/test")], ["tools/test release"])
+        self.assertEqual(self.calls()[-2:], ["tools/dev/headers changed.h", "tools/dev/alone changed.h"])
+
+    def test_no_exit_status_skips_a_step(self) -> None:
+        self.fake("headers", "exit 77", "tools/dev")
+        self.assertRegex(self.run_tool("check", 1, "headers"), "headers +FAILED")
 
 
 if __name__ == "__main__":
