@@ -271,7 +271,12 @@ TEST(StatesTest, RetriedCallAwaitsARepeatedStartUntilItsDeadline) {
   EXPECT_EQ(patient.wait_for(std::chrono::seconds(0)), std::future_status::timeout);
   std::filesystem::copy_file(certificates.ca_file(), late);
   EXPECT_EQ(manager.Start(), absl::OkStatus());
-  EXPECT_THAT(Outcome(std::move(patient)).ToString(), ::testing::Not(HasSubstr(late)));
+  // The second attempt has reached the started manager, which has no connection to the absent peer.
+  const absl::Status retried = Outcome(std::move(patient));
+  EXPECT_TRUE(absl::IsUnavailable(retried)) << retried;
+  EXPECT_THAT(retried.ToString(), HasSubstr(subject.absent));
+  EXPECT_THAT(retried.ToString(), HasSubstr("attempt 2"));
+  EXPECT_THAT(retried.ToString(), ::testing::Not(HasSubstr(late)));
 }
 
 TEST(StatesTest, AccessorWithoutItsComponentNamesHasDirectory) {

@@ -110,10 +110,14 @@ TEST_F(MemoryTransportTest, Close_EndsBothSidesAfterWhatWasWritten) {
 }
 
 TEST_F(MemoryTransportTest, AfterClose_WhatArrivesIsDropped) {
+  acceptor_.Write("early");
+  RunFor(seconds(5));
   acceptor_.Write("late");
   dialer_.Close(CloseCode::kNormal, "");
   RunFor(seconds(5));
-  EXPECT_TRUE(dialer_.handler.messages.empty());
+  EXPECT_EQ(acceptor_.handler.written, 2);
+  EXPECT_EQ(dialer_.handler.messages, std::vector<std::string>{"early"});
+  EXPECT_EQ(dialer_.handler.cause, CloseCause::kLocalClose);
 }
 
 TEST_F(MemoryTransportTest, CloseOnBothSides_IsALocalCloseForBoth) {
