@@ -70,6 +70,7 @@ GroupWorkload::GroupWorkload(uint64_t from) : seed(from) {
                      .caller = static_cast<uint8_t>(draw.Below(timeouts.size())),
                      .subroute = static_cast<uint8_t>(draw.Below(kSubroutes))});
   }
+  stops_cancelled = draw.OneIn(2);
 }
 
 const PeerFault* GroupWorkload::FaultOf(int peer, int subroute, Duration at) const {
@@ -88,8 +89,9 @@ std::string GroupWorkload::Describe() const {
   std::ostringstream out;
   out.precision(3);
   out << peers << " peers of " << slots << " slots, " << kRoutings[static_cast<int>(routing)]
-      << (hedged ? ", hedged; " : "; ") << service << " of " << Seconds(usual) << " s; load "
-      << load << (bursts ? " in bursts" : "") << "; errors " << error_share << "; timeouts";
+      << (hedged ? ", hedged" : "") << (stops_cancelled ? ", stop cancelled work; " : "; ")
+      << service << " of " << Seconds(usual) << " s; load " << load << (bursts ? " in bursts" : "")
+      << "; errors " << error_share << "; timeouts";
   for (const Duration each : timeouts) out << " " << Seconds(each);
   for (const PeerFault& fault : faults) {
     out << "; peer " << fault.peer << " " << kFaults[static_cast<int>(fault.fault)];

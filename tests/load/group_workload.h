@@ -47,6 +47,7 @@ struct GroupWorkload {
   size_t slots;  // calls that a peer serves at a time, on each subroute
   Routing::Mode routing;
   bool hedged;
+  bool stops_cancelled;  // peers stop the work of a cancelled call, instead of finishing it
   Duration usual;
   std::string service;
   double load;  // of the capacity of the peers that have no fault

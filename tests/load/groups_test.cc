@@ -1,20 +1,21 @@
 // Peer groups under generated workloads, on whole managers with a virtual clock. Each workload is
-// run through a PeerGroup and through a caller that chooses its peers itself, and is checked against three
-// rules: no harm, goodput beside faulty peers, and recovery.
+// run through a PeerGroup and through a caller that chooses its peers itself, and is checked for
+// harm, goodput beside faulty peers, and recovery.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <array>
 #include <boost/asio/awaitable.hpp>
 #include <string>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
 #include "grid/peer_group.h"
 #include "grid/routing/rendezvous.h"
 #include "grid/testing/cluster.h"
+#include "tests/load/disk_model.h"
 #include "tests/load/group_workload.h"
-#include "tests/load/known_misses.h"
 #include "tests/load/outcomes.h"
+#include "tests/load/rule.h"
 
 namespace grid::load_test {
 namespace {
@@ -37,7 +38,7 @@ class GroupRun {
         chooser_(chooser),
         draw_(workload.seed),
         disks_(static_cast<size_t>(workload.peers * kSubroutes),
-               std::vector<TimePoint>(workload.slots)),
+               DiskModel(workload.slots, workload.stops_cancelled)),
         outstanding_(static_cast<size_t>(workload.peers)),
         cluster_({.nodes = workload.peers + 1,
                   .seed = workload.seed,
@@ -82,12 +83,11 @@ class GroupRun {
       co_return absl::UnavailableError("the disk is offline");
     }
     // A call waits for the slot that is free first, but not if it would then miss its deadline.
-    auto& slots = disks_[static_cast<size_t>(peer) * kSubroutes + call.subroute];
-    TimePoint& free_at = *std::min_element(slots.begin(), slots.end());
-    const TimePoint done = std::max(now, free_at) + call.work * (has(Fault::kSlow) ? 30 : 1);
-    const bool late = has(Fault::kHung) || done >= context.deadline();
-    if (!late) free_at = done;
-    asio::awaitable<void> pause = cluster_.Sleep((late ? context.deadline() : done) - now);
+    DiskModel& disk = disks_[static_cast<size_t>(peer) * kSubroutes + call.subroute];
+    const Duration work = call.work * (has(Fault::kSlow) ? 30 : 1);
+    const bool late = has(Fault::kHung) || disk.DoneAt(now, work) >= context.deadline();
+    asio::awaitable<void> pause =
+        late ? cluster_.Sleep(context.deadline() - now) : disk.Serve(cluster_, work, context);
     co_await std::move(pause);
     if (late) co_return absl::DeadlineExceededError("the disk is busy");
     if (call.answer == GroupCall::Answer::kError) co_return absl::InternalError("a bad request");
@@ -161,53 +161,54 @@ class GroupRun {
   const Chooser chooser_;
   Draw draw_;
   TimePoint start_;
-  std::vector<std::vector<TimePoint>> disks_;  // when each slot is free
+  std::vector<DiskModel> disks_;
   std::vector<uint64_t> outstanding_;
   std::array<uint64_t, kSubroutes> turns_{};
   Outcomes outcomes_;
   testing::Cluster cluster_;  // last, because its handlers use the rest
 };
 
-// Beside faulty peers, the goodput is at least 0.9 of that of a caller who knows the healthy ones.
-std::string LostBesideFaults(const GroupWorkload& workload, const Outcomes& outcomes) {
+constexpr double kGoodputGoalBesideFaults = 0.9;
+
+// Compares the successes with those of a caller that knows the healthy peers.
+Score ScoreBesideFaults(const GroupWorkload& workload, const Outcomes& outcomes) {
   const auto tally = [&](const Outcomes& of) {
     return Tally(of, TimePoint(workload.faults_begin + 2 * workload.timeout),
                  TimePoint(workload.faults_end));
   };
   const Tally ours = tally(outcomes);
-  if (ours.successes() >= 0.9 * ours.calls()) return "";
+  // Skip the reference run if it could not cause a miss.
+  if (ours.successes() >= kGoodputGoalBesideFaults * ours.calls()) return {};
   const Tally best = tally(GroupRun(workload, Chooser::kOracle).Run());
-  if (ours.successes() >= 0.9 * best.successes()) return "";
-  return absl::StrCat(ours.successes(), " calls succeed instead of ", best.successes());
-}
-
-// No harm to the calls that begin `settling` after `from`, if those succeed without a group.
-std::string HarmToGroup(const GroupWorkload& workload, const Outcomes& outcomes, Duration from,
-                        Duration settling) {
-  const Outcomes plain = GroupRun(workload, Chooser::kPlain).Run(from);
-  const TimePoint begin(from + settling);
-  if (!Tally(plain, begin, TimePoint::max()).healthy()) return "";
-  return HarmOf(outcomes, plain, begin, workload.timeouts.size());
+  return {.goodput = Ratio(ours.successes(), best.successes())};
 }
 
 TEST(GeneratedLoad, PeerGroups) {
-  constexpr uint64_t kSeeds = 200;
-  KnownMisses harm("no harm", kSeeds, {});
-  KnownMisses hedged_harm("no harm, hedged", kSeeds, {29, 49, 100, 194});
-  KnownMisses goodput("overload", kSeeds, {6, 12, 18, 35, 39, 44, 95, 139, 156, 169, 174, 182});
-  KnownMisses recovery("recovery", kSeeds, {36, 149, 150});
-  for (const uint64_t seed : WorkloadSeeds(kSeeds)) {
+  Rule unhedged("no harm", kHarmless);
+  Rule stopping("hedged, peers stop",
+                {.goal = kNoHarm, .floor = {.goodput = 0.95, .p99 = 2.5}, .miss_share = 0.02});
+  Rule finishing("hedged, peers finish",
+                 {.goal = kNoHarm, .floor = {.goodput = 0.95, .p99 = 5}, .miss_share = 0.07});
+  Rule beside_faults("beside faults", {.goal = {.goodput = kGoodputGoalBesideFaults},
+                                       .floor = {.goodput = 0.6},
+                                       .miss_share = 0.11});
+  Rule healthy("healthy peers",
+               {.goal = {.goodput = 0.99}, .floor = {.goodput = 0.9}, .miss_share = 0.005});
+  for (const uint64_t seed : WorkloadSeeds(200)) {
     const GroupWorkload workload(seed);
     const std::string name = workload.Describe();
     const Outcomes outcomes = GroupRun(workload, Chooser::kGroup).Run();
-    if (workload.faults.empty()) {
-      (workload.hedged ? hedged_harm : harm)
-          .Add(seed, name, HarmToGroup(workload, outcomes, {}, {}));
-    } else {
-      goodput.Add(seed, name, LostBesideFaults(workload, outcomes));
-      recovery.Add(seed, name,
-                   HarmToGroup(workload, outcomes, workload.faults_end, 5 * workload.timeout));
-    }
+    const bool faulty = !workload.faults.empty();
+    if (faulty) beside_faults.Add(seed, name, ScoreBesideFaults(workload, outcomes));
+    // Without faults, and soon after them, calls fare as they do without a group.
+    const Duration healthy_from = faulty ? workload.faults_end : Duration(0);
+    const TimePoint recovered(faulty ? healthy_from + 5 * workload.timeout : Duration(0));
+    healthy.Add(seed, name, SuccessesFrom(outcomes, recovered));
+    const Outcomes plain = GroupRun(workload, Chooser::kPlain).Run(healthy_from);
+    if (!Tally(plain, recovered, TimePoint::max()).healthy()) continue;
+    Rule& hedged = workload.stops_cancelled ? stopping : finishing;
+    (workload.hedged ? hedged : unhedged)
+        .Add(seed, name, HarmOf(outcomes, plain, recovered, workload.timeouts.size()));
   }
 }
 

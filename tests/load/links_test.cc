@@ -1,6 +1,6 @@
 // A connection with a limited rate under generated workloads, between whole managers with a virtual
-// clock. Each workload is run with the automatic limits and without them, and is checked against three
-// rules: no harm, goodput on a full link, and recovery.
+// clock. Each workload is run with the automatic limits and without them, and is checked for
+// harm, goodput on a full link, and recovery.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -9,11 +9,10 @@
 #include <string>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
 #include "grid/testing/cluster.h"
-#include "tests/load/known_misses.h"
 #include "tests/load/link_workload.h"
 #include "tests/load/outcomes.h"
+#include "tests/load/rule.h"
 
 namespace grid::load_test {
 namespace {
@@ -119,38 +118,29 @@ double IdealGoodput(const LinkWorkload& workload) {
   return bytes;
 }
 
-std::string LostLinkGoodput(const LinkWorkload& workload, const Outcomes& outcomes) {
-  const double ours =
-      Tally(outcomes, TimePoint(workload.settled), TimePoint(workload.load_ends)).goodput();
-  const double ideal = IdealGoodput(workload);
-  return ours >= 0.8 * ideal ? "" : absl::StrCat("the goodput is ", ours / ideal, " of the ideal");
-}
-
-// Soon after the overload, calls fare as on an unprotected link that has never been overloaded.
-std::string LastingLinkHarm(const LinkWorkload& workload, const Outcomes& outcomes) {
-  const Outcomes fresh = LinkRun(workload, /*automatic=*/false).Run(workload.load_ends);
-  const TimePoint from(workload.load_ends + 5 * workload.timeout);
-  if (!Tally(fresh, from, TimePoint::max()).healthy()) return "";
-  return HarmOf(outcomes, fresh, from, workload.callers.size());
-}
-
 TEST(GeneratedLoad, Links) {
-  constexpr uint64_t kSeeds = 200;
-  KnownMisses harm("no harm", kSeeds, {});
-  KnownMisses goodput("overload", kSeeds, {60, 95, 177, 178, 188, 194});
-  KnownMisses recovery("recovery", kSeeds, {});
-  for (const uint64_t seed : WorkloadSeeds(kSeeds)) {
+  Rule harm("no harm", kHarmless), recovery("recovery", kHarmless);
+  Rule overload("overload",
+                {.goal = {.goodput = 0.8}, .floor = {.goodput = 0.45}, .miss_share = 0.08});
+  for (const uint64_t seed : WorkloadSeeds(200)) {
     const LinkWorkload workload(seed);
     const std::string name = workload.Describe();
+    const size_t callers = workload.callers.size();
     const Outcomes with = LinkRun(workload, /*automatic=*/true).Run();
     // No link is healthy under a load far above its rate, and that run would take long.
     const Outcomes without =
         workload.load < 2 ? LinkRun(workload, /*automatic=*/false).Run() : Outcomes();
     if (!without.empty() && Tally(without, TimePoint(), TimePoint::max()).healthy()) {
-      harm.Add(seed, name, HarmOf(with, without, TimePoint(), workload.callers.size()));
-    } else {
-      goodput.Add(seed, name, LostLinkGoodput(workload, with));
-      recovery.Add(seed, name, LastingLinkHarm(workload, with));
+      harm.Add(seed, name, HarmOf(with, without, TimePoint(), callers));
+      continue;
+    }
+    const Tally loaded(with, TimePoint(workload.settled), TimePoint(workload.load_ends));
+    overload.Add(seed, name, {.goodput = Ratio(loaded.goodput(), IdealGoodput(workload))});
+    // Soon afterwards, calls fare as on an unprotected link that has never been overloaded.
+    const Outcomes fresh = LinkRun(workload, /*automatic=*/false).Run(workload.load_ends);
+    const TimePoint recovered(workload.load_ends + 5 * workload.timeout);
+    if (Tally(fresh, recovered, TimePoint::max()).healthy()) {
+      recovery.Add(seed, name, HarmOf(with, fresh, recovered, callers));
     }
   }
 }

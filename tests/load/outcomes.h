@@ -1,14 +1,12 @@
-// Outcomes: what became of each call of a run, and the rule that compares two runs.
+// Outcomes: what became of each call of a run, and the score that compares two runs.
 #ifndef GRID_TESTS_LOAD_OUTCOMES_H_
 #define GRID_TESTS_LOAD_OUTCOMES_H_
 
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <string>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
 #include "grid/base/clock.h"
 #include "tests/load/draw.h"
 
@@ -61,23 +59,33 @@ class Tally {
   std::vector<Duration> times_;
 };
 
-// The rule "no harm", for the calls from `from` on: each caller has at most 1 % fewer successes
-// than without the protection, and a p99 at most 1.5 times as high. Returns what is violated.
-inline std::string HarmOf(const Outcomes& with, const Outcomes& without, TimePoint from,
-                          size_t callers) {
-  std::string harm;
+// A run's results, as multiples of those of a reference.
+struct Score {
+  double goodput = 1;
+  double p99 = 1;
+};
+
+// 1 if there is nothing to compare with.
+inline double Ratio(double ours, double reference) { return reference > 0 ? ours / reference : 1; }
+
+// Compares the successes and the p99 of each caller with a run without the protection, for the
+// calls from `from` on. Returns the worst of each.
+inline Score HarmOf(const Outcomes& with, const Outcomes& without, TimePoint from, size_t callers) {
+  Score worst;
   for (int caller = 0; caller < static_cast<int>(callers); ++caller) {
     Tally ours(with, from, TimePoint::max(), caller);
     Tally reference(without, from, TimePoint::max(), caller);
-    if (ours.successes() < 0.99 * reference.successes()) {
-      absl::StrAppend(&harm, "caller ", caller, " has ", ours.successes(), " successes instead of ",
-                      reference.successes(), ". ");
-    } else if (ours.P99() > Times(reference.P99(), 1.5)) {
-      absl::StrAppend(&harm, "caller ", caller, " has a p99 of ", Seconds(ours.P99()),
-                      " s instead of ", Seconds(reference.P99()), " s. ");
-    }
+    worst.goodput = std::min(worst.goodput, Ratio(ours.successes(), reference.successes()));
+    worst.p99 = std::max(worst.p99, Ratio(Seconds(ours.P99()), Seconds(reference.P99())));
   }
-  return harm;
+  return worst;
+}
+
+// The share of the calls from `from` on that succeed. It needs no reference run, and so also shows
+// a fault that breaks the references too.
+inline Score SuccessesFrom(const Outcomes& outcomes, TimePoint from) {
+  const Tally tally(outcomes, from, TimePoint::max());
+  return {.goodput = Ratio(tally.successes(), tally.calls())};
 }
 
 }  // namespace grid::load_test
