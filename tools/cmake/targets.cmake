@@ -173,10 +173,8 @@ function(grid_gtest_code target)
   target_compile_definitions(${target} PRIVATE GRID_NO_TEMPORARY_WARNING)
 endfunction()
 
-# grid_sample_seeds(<test> <seeds>): with GRID_QUICK_TESTS the test runs only that many seeds. Its label lets
-# .ci/run repeat it in full.
+# grid_sample_seeds(<test> <seeds>): with GRID_QUICK_TESTS the test runs only that many seeds.
 function(grid_sample_seeds test seeds)
-  set_property(TEST ${test} APPEND PROPERTY LABELS sampled)
   if(GRID_QUICK_TESTS)
     # Only the first word counts, so the caller's own value takes precedence.
     set_property(TEST ${test} APPEND PROPERTY ENVIRONMENT_MODIFICATION "GRID_SEEDS=string_append: ${seeds}")
