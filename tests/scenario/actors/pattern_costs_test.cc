@@ -58,6 +58,14 @@ class PatternCostsTest : public ::testing::Test {
     publishers_.clear();
     return queued;
   }
+  // It expires when no topic of the publishing node expects the subscriber any more.
+  std::weak_ptr<internal::Candidate> SubscriptionOfTheActor(Fleet& fleet) {
+    auto& system = static_cast<internal::SystemCore&>(fleet.simulation.actors(kOtherHost).host());
+    for (const auto& one : system.env()->locations().Patterns()->Match(topics_[0]).selected) {
+      if (one->follows_actor) return one;
+    }
+    return {};
+  }
   static void CrashAndRestart(Fleet& fleet) {
     fleet.simulation.Crash(kHost);
     fleet.Settle(seconds(20));
@@ -162,16 +170,22 @@ TEST_F(PatternCostsTest, OneTopicLearnsForAllThatASubscriberHasLeft) {
   EXPECT_EQ(fleet.simulation.actors(kHost).Stats().missing, before);
 }
 
+TEST_F(PatternCostsTest, QuietTopicsGoOnExpectingASubscriberWhoseMemberHasStopped) {
+  Fleet fleet({});
+  fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});
+  fleet.WarmUp(topics_, kOtherHost);
+  const std::weak_ptr<internal::Candidate> known = SubscriptionOfTheActor(fleet);
+  fleet.simulation.Stop(kHost);
+  fleet.simulation.RunFor(seconds(130));
+  EXPECT_FALSE(known.expired());
+}
+
 TEST_F(PatternCostsTest, QuietTopicsReleaseAnEndedSubscriberAndKeepTheOthers) {
   Fleet fleet({});
   Listener& leaves = fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});
   const Listener& stays = fleet.Subscribe({.filters = {"devices/**"}});
   fleet.WarmUp(topics_, kOtherHost);
-  auto& system = static_cast<internal::SystemCore&>(fleet.simulation.actors(kOtherHost).host());
-  std::weak_ptr<internal::Candidate> known;
-  for (const auto& one : system.env()->locations().Patterns()->Match(topics_[0]).selected) {
-    if (one->follows_actor) known = one;
-  }
+  const std::weak_ptr<internal::Candidate> known = SubscriptionOfTheActor(fleet);
   fleet.Unsubscribe(leaves);
   fleet.simulation.RunFor(seconds(55));
   EXPECT_FALSE(known.expired());

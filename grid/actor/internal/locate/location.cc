@@ -200,8 +200,9 @@ void Location::Refresh(Callback asked) {
   Details& d = details();
   if (asked != nullptr) d.asked_next.push_back(std::move(asked));
   d.ask_again = true;
-  // Let the watch's first list of patterns answer, because a lookup would fetch that long list again.
-  const bool loading = of_patterns_ && d.source == Source::kNewWatch && d.refusal.ok();
+  // On etcd, let the first list of the watch of the patterns answer, because a lookup would fetch that long list again.
+  const bool loading =
+      of_patterns_ && !table_->hosted() && d.source == Source::kNewWatch && d.refusal.ok();
   if (!d.asking && !loading) Ask();
 }
 

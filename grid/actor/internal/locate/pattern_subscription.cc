@@ -28,7 +28,7 @@ void DepartedPatterns::Add(const std::shared_ptr<PatternSubscription>& unlisted,
   unlisted->unlisted_at = now;
   const std::lock_guard lock(mutex_);
   if (departed_.empty()) CheckLater(now);
-  departed_.emplace_back(now, unlisted);
+  departed_.push_back(unlisted);
 }
 
 void DepartedPatterns::CheckLater(TimePoint now) {
@@ -40,10 +40,13 @@ void DepartedPatterns::Check(TimePoint now) {
   std::function<void()> sweep;
   {
     const std::lock_guard lock(mutex_);
-    std::erase_if(departed_, [](const auto& one) { return one.second.expired(); });
+    std::erase_if(departed_, [](const auto& weak) {
+      const auto pattern = weak.lock();
+      return pattern == nullptr || pattern->fate == PatternSubscription::Fate::kMoving;
+    });
     if (departed_.empty()) return;
     CheckLater(now);
-    if (departed_.front().first + PatternSubscription::kExpectedFor <= now) sweep = sweep_;
+    sweep = sweep_;
   }
   if (sweep != nullptr) sweep();
 }

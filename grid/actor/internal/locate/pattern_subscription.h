@@ -41,6 +41,8 @@ struct PatternSubscription {
 
 class BacklogShare {
  public:
+  ~BacklogShare() { Release(); }
+
   // Counts the topic's `queued` bytes. Adds `more` and returns true if the sum stays within `limit`.
   bool Reserve(const std::shared_ptr<PatternSubscription>& of, size_t queued, size_t more,
                size_t limit);
@@ -58,8 +60,8 @@ class DepartedPatterns final : public std::enable_shared_from_this<DepartedPatte
  public:
   explicit DepartedPatterns(std::shared_ptr<Alarms> alarms) : alarms_(std::move(alarms)) {}
 
-  // `sweep` runs on the control thread, twice in kExpectedFor, while a topic still holds a subscription
-  // that has been unlisted for that long.
+  // `sweep` runs on the control thread, twice in kExpectedFor, while a topic still holds an unlisted
+  // subscription that is not known to move.
   void SetSweep(std::function<void()> sweep);
   // A Location may hold its lock.
   void Add(const std::shared_ptr<PatternSubscription>& unlisted, TimePoint now);
@@ -71,9 +73,8 @@ class DepartedPatterns final : public std::enable_shared_from_this<DepartedPatte
   const std::shared_ptr<Alarms> alarms_;
   std::mutex mutex_;
   std::function<void()> sweep_ ABSL_GUARDED_BY(mutex_);
-  // The oldest is first. There is an alarm unless it is empty.
-  std::vector<std::pair<TimePoint, std::weak_ptr<PatternSubscription>>> departed_
-      ABSL_GUARDED_BY(mutex_);
+  // There is an alarm unless it is empty.
+  std::vector<std::weak_ptr<PatternSubscription>> departed_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid::internal

@@ -514,17 +514,27 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
 
 // --- Patterns that have gone ---
 
+namespace {
+
+// Also notes the orderly stop of the subscriber's member, of which a quiet topic gets no rejection.
+bool PatternMoves(const Candidate& target) {
+  using Fate = PatternSubscription::Fate;
+  const bool left = target.group_health != nullptr && *target.group_health == MemberHealth::kLeft;
+  if (!target.single_use && (left || target.draining)) target.pattern->Learn(Fate::kMoving);
+  return target.pattern->fate == Fate::kMoving;
+}
+
+}  // namespace
+
 void PublisherCore::NoteFateOfPattern(const Subscriber& subscriber, const absl::Status& why,
                                       bool unsubscribed) {
   using Fate = PatternSubscription::Fate;
   const auto& pattern = subscriber.target->pattern;
   if (pattern == nullptr) return;
-  const auto& health = subscriber.member->health;
   const bool closed = IsClosed(why) && IsVanished(why);
   if (unsubscribed && IsNoSuchTarget(why) && !IsVanished(why)) {
     pattern->Learn(Fate::kUnsubscribed);
-  } else if ((closed && FateOf(why) == TargetFate::kUnknown) ||
-             (health != nullptr && *health == MemberHealth::kLeft)) {
+  } else if (closed && FateOf(why) == TargetFate::kUnknown && !subscriber.target->single_use) {
     pattern->Learn(Fate::kMoving);
   } else if (FateOf(why) != TargetFate::kRegisteredAgain &&
              (closed || IsNoSuchTarget(why) || IsDisconnected(why) || absl::IsNotFound(why))) {
@@ -539,7 +549,7 @@ bool PublisherCore::FitsAcrossTopics(Subscriber& subscriber, const Item* item) {
   const Fate fate = pattern->fate;
   const auto& health = subscriber.member->health;
   const bool down = health != nullptr && *health == MemberHealth::kDown;
-  if (fate == Fate::kMoving || (fate == Fate::kUnknown && !down)) return true;
+  if (PatternMoves(*subscriber.target) || (fate == Fate::kUnknown && !down)) return true;
   const size_t more = item != nullptr ? item->bytes + sizeof(Item) : 0;
   const size_t oldest = std::max<size_t>(subscriber.sent, 1);
   while (!subscriber.share.Reserve(pattern, subscriber.bytes + subscriber.awaited * sizeof(Item),
@@ -554,7 +564,8 @@ bool PublisherCore::FitsAcrossTopics(Subscriber& subscriber, const Item* item) {
 
 bool PublisherCore::HasDeparted(const Subscriber& subscriber) {
   const auto& pattern = subscriber.target->pattern;
-  if (pattern == nullptr || subscriber.awaited > 0) return false;
+  if (pattern == nullptr || PatternMoves(*subscriber.target) || subscriber.awaited > 0)
+    return false;
   const Duration expected_for =
       std::max<Duration>(PatternSubscription::kExpectedFor, to_->policy().deadline);
   return pattern->fate == PatternSubscription::Fate::kUnsubscribed ||
