@@ -122,7 +122,7 @@ class BenchTest(unittest.TestCase):
 
     def released(self, *reports):
         """bench_default of the last release."""
-        programs = self.folder / "release" / "tree" / "bin"
+        programs = self.folder / "release/source/build/release/bin"
         programs.mkdir(parents=True)
         self.program("old_default", *reports)
         (self.folder / "bin" / "old_default").rename(programs / "bench_default")

@@ -9,12 +9,17 @@ import shutil
 import subprocess
 from collections.abc import Callable, Collection
 
-COMMIT = "deb8606f"
-VERSION = "0.8.0"
+COMMIT = "a31e1f98"
+VERSION = "0.9.0"
+
+
+def build_tree(folder: pathlib.Path) -> pathlib.Path:
+    """Lies where a clone has it, because the compiler cache hashes the sources' paths relative to it."""
+    return folder / "source/build/release"
 
 
 def programs_folder(folder: pathlib.Path) -> pathlib.Path:
-    return folder / "tree" / "bin"
+    return build_tree(folder) / "bin"
 
 
 def export(root: pathlib.Path, source: pathlib.Path, commit: str) -> bool:
@@ -50,7 +55,7 @@ def overlay(present: pathlib.Path, copy: pathlib.Path) -> None:
 def build(root: pathlib.Path, folder: pathlib.Path, programs: Collection[str], jobs: str,
           run: Callable[..., bool], notes: list[str], commit: str = COMMIT) -> bool:
     """Returns False if the build failed. A clone without the commit only gets a note."""
-    source, tree = folder / "source", folder / "tree"
+    source, tree = folder / "source", build_tree(folder)
     if not source.exists() and not export(root, source, commit):
         notes.append(f"no comparison with the release: this clone lacks the commit {commit}")
         return True

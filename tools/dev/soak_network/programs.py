@@ -1,50 +1,15 @@
 """Builds the program of bench/network with the library of the checkout, or of a commit."""
 
-import fcntl
+import functools
 import pathlib
-import shutil
-import subprocess
 import sys
 
-import testbed
-
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "bench.d"))
-import release  # noqa: E402
+import builds  # noqa: E402
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
 PROGRAM = "soak_network"
+ROOT = builds.ROOT
 
-
-def run_quietly(*command: str) -> bool:
-    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    if done.returncode != 0:
-        print(done.stdout, file=sys.stderr)
-    return done.returncode == 0
-
-
-def build_checkout() -> pathlib.Path:
-    script = f". tools/dev/jobs.sh; grid_build release {PROGRAM}"
-    if subprocess.run(["sh", "-c", script], cwd=ROOT, check=False).returncode != 0:
-        raise testbed.Failure(f"can't build {PROGRAM}")
-    return ROOT / "build/release/bin" / PROGRAM
-
-
-def resolve(name: str) -> str:
-    commit = subprocess.run(["git", "rev-parse", "--verify", f"{name}^{{commit}}"], cwd=ROOT, capture_output=True,
-                            text=True, check=False).stdout.strip()
-    if not commit:
-        raise testbed.Failure(f"this clone lacks the commit {name}")
-    return commit
-
-
-def build_commit(name: str, copy: pathlib.Path) -> None:
-    commit = resolve(name)
-    folder = ROOT / "build/releases" / commit[:7]
-    folder.mkdir(parents=True, exist_ok=True)
-    print(f"soak: building {PROGRAM} in {folder.relative_to(ROOT)}", flush=True)
-    jobs = subprocess.check_output(["sh", "-c", ". tools/dev/jobs.sh; grid_jobs release"], cwd=ROOT, text=True).strip()
-    with open(folder / "lock", "wb") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not release.build(ROOT, folder, [PROGRAM], jobs, run_quietly, [], commit):
-            raise testbed.Failure(f"can't build {PROGRAM} with the library of {name}")
-        shutil.copy(release.programs_folder(folder) / PROGRAM, copy)
+build_checkout = functools.partial(builds.build_checkout, PROGRAM)
+build_commit = functools.partial(builds.build_commit, PROGRAM)
+resolve = builds.resolve
