@@ -108,6 +108,7 @@ endif()
 if(GRID_BUILD_BENCH)
   add_subdirectory(bench)
 elseif(GRID_BUILD_TESTS)
-  # For tools/soak --network in a tree without the benchmarks.
+  # For tools/soak --compare and --network in a tree without the benchmarks.
+  add_subdirectory(bench/cluster EXCLUDE_FROM_ALL)
   add_subdirectory(bench/network EXCLUDE_FROM_ALL)
 endif()

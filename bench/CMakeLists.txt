@@ -94,6 +94,7 @@ add_test(
 )
 set_tests_properties(bench_sizes PROPERTIES TIMEOUT 60 LABELS bench)
 
+add_subdirectory(cluster)
 add_subdirectory(network)
 
 # Other systems under the same load.

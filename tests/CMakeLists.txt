@@ -175,6 +175,10 @@ add_test(
   COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/bench_test.py"
 )
 add_test(
+  NAME soak_compare_test
+  COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/soak_compare_test.py"
+)
+add_test(
   NAME soak_history_test
   COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/unit/tools/soak_history_test.py"
 )
@@ -192,6 +196,7 @@ add_test(
 set_tests_properties(
   check_layers check_tests checks_test check_docs check_docs_test lint_test bench_tool_test
   lock_annotations_test soak_history_test soak_network_test setup_test ccache_test compile_fail
+  soak_compare_test
   PROPERTIES LABELS static
 )
 
