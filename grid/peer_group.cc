@@ -8,11 +8,13 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
+#include "grid/quorum_stream.h"
 #include "grid/routing/rendezvous.h"
 #include "grid/runtime/group/any_peer_route.h"
 #include "grid/runtime/group/fan_out.h"
 #include "grid/runtime/group/group_call.h"
 #include "grid/runtime/group/peer_set.h"
+#include "grid/runtime/group/quorum_upload.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/routed_request.h"
@@ -28,6 +30,10 @@ using internal::GroupCall;
 
 absl::Status Unencodable(const absl::Status& encoded) {
   return encoded.ok() ? encoded : NotSent(internal::PayloadError("request", encoded));
+}
+
+absl::Status MovedUploadError() {
+  return NotSent(absl::FailedPreconditionError("this QuorumStream was moved: use the new one"));
 }
 
 absl::StatusOr<std::vector<std::string>> DistinctPeerNames(const internal::ManagerCore& core,
@@ -336,7 +342,71 @@ void PeerGroup::StartQuorum(HandlerId handler, internal::QuorumRequests& request
   calls->Send(handler, to_.subroute.get(), requests.common.payload(), absl::OkStatus(), options);
 }
 
+absl::StatusOr<internal::UploadHandle> PeerGroup::StartUpload(
+    HandlerId handler, internal::QuorumRequests& requests, QuorumOptions quorum, bool needs_result,
+    internal::RawResultCallback on_result, const StreamOptions& options) const {
+  absl::Status refusal = ResolveQuorumTargets(to_, requests.targets);
+  if (!requests.encoded.ok())
+    refusal.Update(NotSent(internal::PayloadError("payload", requests.encoded)));
+  internal::GroupView hosts;
+  for (const internal::RawPeerRequest& target : requests.targets) hosts.push_back(target.peer);
+  const std::vector<ChosenPeer> peers =
+      to_.set->All(to_.subroute.get(), requests.has_targets ? &hosts : to_.view.get());
+  for (size_t i = requests.targets.size(); i < peers.size(); ++i) {
+    requests.targets.push_back(
+        {peers[i].member().host, to_.subroute != nullptr ? *to_.subroute : ""});
+  }
+  const internal::QuorumUpload::Terms terms{
+      .handler = handler,
+      .size = {quorum.count, peers.size(), requests.has_targets},
+      .max_backlog = internal::UploadRules::BacklogFor(options.window, quorum.max_backlog_bytes),
+      .cancels_rest = quorum.rest == QuorumOptions::Rest::kCancel,
+      .checks_majority = quorum.count == 0 && !requests.has_targets && to_.view == nullptr,
+      .needs_result = needs_result};
+  refusal.Update(terms.size.Check());
+  const auto upload =
+      std::make_shared<internal::QuorumUpload>(to_.set, terms, std::move(on_result));
+  upload->Open(peers, requests, refusal, options);
+  if (!refusal.ok()) return internal::WithHandlerName(refusal, handler.name());
+  return internal::UploadHandle(upload.get(),
+                                [upload](auto*) { upload->Cancel(/*unless_finishing=*/true); });
+}
+
 namespace internal {
+
+void StartUploadWrite(const UploadHandle& upload, UploadMessages messages,
+                      WriteHandler completion) {
+  if (upload == nullptr) return completion.Post(MovedUploadError());
+  upload->Write(std::move(messages), std::move(completion));
+}
+
+void StartUploadFinish(const UploadHandle& upload, RawQuorumCompletion completion) {
+  if (upload == nullptr) return completion.Post(MovedUploadError());
+  upload->Finish(std::move(completion));
+}
+
+absl::Status WriteUpload(const UploadHandle& upload, UploadMessages messages,
+                         UploadTimeout timeout) {
+  if (upload == nullptr) return MovedUploadError();
+  if (absl::Status may = upload->CheckMayBlock(); !may.ok()) return NotSent(may);
+  const QuorumUpload::Blocking blocking{timeout};
+  return BlockingCall<absl::Status>([&](auto completion) {
+    upload->Write(std::move(messages), WriteHandler(std::move(completion)), &blocking);
+  });
+}
+
+RawQuorum FinishUpload(const UploadHandle& upload, UploadTimeout timeout) {
+  if (upload == nullptr) return MovedUploadError();
+  if (absl::Status may = upload->CheckMayBlock(); !may.ok()) return NotSent(may);
+  const QuorumUpload::Blocking blocking{timeout};
+  return BlockingCall<RawQuorum>([&](auto completion) {
+    upload->Finish(RawQuorumCompletion(std::move(completion)), &blocking);
+  });
+}
+
+void CancelUpload(const UploadHandle& upload) {
+  if (upload != nullptr) upload->Cancel(/*unless_finishing=*/false);
+}
 
 void StartNextResult(const std::shared_ptr<FanOut>& calls, RawResultCompletion completion) {
   if (calls == nullptr) return completion.Post(std::nullopt);

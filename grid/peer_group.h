@@ -7,6 +7,7 @@
 //   auto block = co_await kRead.Call(replicas->Hedged(), request);     // a second one if that is slow
 //   auto acks = co_await replicas->Quorum(kWrite, request, {.count = 2});
 //   auto stored = co_await replicas->QuorumEach(kWrite, shards);       // different requests
+//   auto upload = replicas->OpenQuorum(kCreate, name);                 // grid/quorum_stream.h
 //   auto results = replicas->All(kList, request);
 //   while (auto result = co_await results.Next()) ...                   // as they arrive
 //
@@ -41,15 +42,22 @@
 #include "handlers/peer_result.h"
 #include "handlers/requester.h"
 #include "handlers/single_handler.h"
+#include "handlers/stream_handler.h"
 
 namespace grid {
 
 class PeerGroup;
+template <typename Req, typename Resp, bool kEach = false>
+class QuorumStream;
 
 namespace internal {
 
 class FanOut;
 class PeerSet;
+class QuorumUpload;
+
+// Dropping the last copy cancels the upload, unless Finish has been called.
+using UploadHandle = std::shared_ptr<QuorumUpload>;
 
 // The peers of a group, and the subroute that calls go to.
 struct GroupRoute {
@@ -89,6 +97,9 @@ struct QuorumOptions {
 
   size_t count = 0;  // peers or targets that must succeed; 0: a majority
   Rest rest = Rest::kFinish;
+  // For uploads: a write waits while this many bytes and one more message wait for a target. 0: the
+  // largest size of the handler's StreamWindow. With less, a healthy target with a smaller window may look like a straggler.
+  size_t max_backlog_bytes = 0;
 };
 
 // Sends each request or stream to one peer of a group.
@@ -365,7 +376,66 @@ class PeerGroup {
         Decoding<WithTarget<PeerResult<Resp>>>(std::move(on_result), handler.decoder()), options);
   }
 
+  // Opens an upload to every peer, and returns an absl::StatusOr<QuorumStream<Req, Resp>>. Include
+  // grid/quorum_stream.h, which has its rules. The options, `on_result` and the warning are as for
+  // Quorum; `answered_by` is not used.
+  //
+  // It does not wait for the peers, so Write and Finish report their failures. It fails at once, not
+  // sent, if the payload can't be encoded or `quorum.count` exceeds the peers.
+  template <typename Payload, typename Req, typename Resp>
+  auto OpenQuorum(const StreamHandler<Payload, Req, Resp>& handler,
+                  const std::type_identity_t<Payload>& payload, QuorumOptions quorum = {},
+                  const OpenOptions& options = {}) const {
+    return OpenUpload<false>(handler, {std::in_place, payload}, quorum, nullptr, options);
+  }
+  template <typename Payload, typename Req, typename Resp,
+            internal::ResultCallbackFor<PeerResult<Resp>> Callback>
+  auto OpenQuorum(const StreamHandler<Payload, Req, Resp>& handler,
+                  const std::type_identity_t<Payload>& payload, QuorumOptions quorum,
+                  Callback on_result, const OpenOptions& options = {}) const {
+    return OpenUpload<false>(handler, {std::in_place, payload}, quorum,
+                             Decoding<PeerResult<Resp>>(std::move(on_result), DecoderOf(handler)),
+                             options);
+  }
+  // The same with an opening payload and messages of its own for each target, as in QuorumEach. It
+  // returns an absl::StatusOr<QuorumStream<Req, Resp, true>>.
+  template <typename Payload, typename Req, typename Resp>
+  auto OpenQuorumEach(const StreamHandler<Payload, Req, Resp>& handler, Requests<Payload> targets,
+                      QuorumOptions quorum = {}, const OpenOptions& options = {}) const {
+    return OpenUpload<true>(handler, internal::QuorumRequests(targets), quorum, nullptr, options);
+  }
+  template <typename Payload, typename Req, typename Resp,
+            internal::ResultCallbackFor<WithTarget<PeerResult<Resp>>> Callback>
+  auto OpenQuorumEach(const StreamHandler<Payload, Req, Resp>& handler, Requests<Payload> targets,
+                      QuorumOptions quorum, Callback on_result,
+                      const OpenOptions& options = {}) const {
+    return OpenUpload<true>(
+        handler, internal::QuorumRequests(targets), quorum,
+        Decoding<WithTarget<PeerResult<Resp>>>(std::move(on_result), DecoderOf(handler)), options);
+  }
+
  private:
+  template <typename Req, typename Resp, bool kEach>
+  friend class QuorumStream;
+
+  template <typename Payload, typename Req, typename Resp>
+  static internal::ReplyDecoder<Resp> DecoderOf(const StreamHandler<Payload, Req, Resp>& handler) {
+    return {handler.limits(), handler.id().name()};
+  }
+  template <bool kEach, typename Payload, typename Req, typename Resp>
+  auto OpenUpload(const StreamHandler<Payload, Req, Resp>& handler,
+                  internal::QuorumRequests requests, QuorumOptions quorum,
+                  internal::RawResultCallback on_result, const OpenOptions& options) const {
+    using Upload = QuorumStream<Req, Resp, kEach>;
+    static_assert(
+        requires { sizeof(Upload); }, "include grid/quorum_stream.h to open an upload");
+    absl::StatusOr<internal::UploadHandle> opened = StartUpload(
+        handler.id(), requests, quorum, /*needs_result=*/!std::is_same_v<Resp, NoPayload>,
+        std::move(on_result), handler.RawOptions(options));
+    if (!opened.ok()) return absl::StatusOr<Upload>(opened.status());
+    return absl::StatusOr<Upload>(Upload(*std::move(opened), DecoderOf(handler)));
+  }
+
   template <typename Response, typename Token, typename Req, typename Resp>
   auto InitiateQuorum(const SingleHandler<Req, Resp>& handler, internal::QuorumRequests requests,
                       QuorumOptions quorum, internal::RawResultCallback on_result,
@@ -436,6 +506,11 @@ class PeerGroup {
   void StartQuorum(HandlerId handler, internal::QuorumRequests& requests, QuorumOptions quorum,
                    internal::RawResultCallback on_result, const RequestOptions& options,
                    internal::RawQuorumCompletion completion) const;
+  absl::StatusOr<internal::UploadHandle> StartUpload(HandlerId handler,
+                                                     internal::QuorumRequests& requests,
+                                                     QuorumOptions quorum, bool needs_result,
+                                                     internal::RawResultCallback on_result,
+                                                     const StreamOptions& options) const;
 
   internal::GroupRoute to_;
 };

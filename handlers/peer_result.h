@@ -71,6 +71,18 @@ struct QuorumRequests {
   absl::Status encoded;  // the first error
 };
 
+// The encoded messages of one write of a QuorumStream: either one for all peers, or one for each target.
+struct UploadMessages {
+  template <typename Req>
+  explicit UploadMessages(std::span<const Req> messages) {
+    each.reserve(messages.size());
+    for (const Req& message : messages) encoded.Update(each.emplace_back().Encode(message));
+  }
+
+  std::vector<ScratchBuffer> each;
+  absl::Status encoded;  // the first error
+};
+
 using RawPeerResult = WithTarget<PeerResult<Buffer>>;
 using RawResultCompletion = Completion<std::optional<RawPeerResult>>;
 using RawQuorum = absl::StatusOr<std::vector<RawPeerResult>>;

@@ -235,6 +235,8 @@ class Stream {
   explicit operator bool() const { return backend_ != nullptr; }
 
  private:
+  friend class StreamEnd;
+
   static void StartReadPiece(StreamBackend* backend, PieceHandler handler);
   static void StartWritePiece(StreamBackend* backend, PayloadRef piece, bool last,
                               WriteHandler handler);

@@ -187,21 +187,7 @@ class StreamHandler {
     if (!encoded.ok()) {
       return WithDelivery(internal::PayloadError("payload", encoded), Delivery::kNotSent);
     }
-    absl::StatusOr<Stream> stream = to.OpenStream(id_, bytes.view(),
-                                                  {.has_input = kHasInput,
-                                                   .in_capacity = capacities_.in,
-                                                   .out_capacity = capacities_.out,
-                                                   .window = capacities_.window,
-                                                   .timeout = options.timeout,
-                                                   .wait_for_ready = options.wait_for_ready,
-                                                   .priority = options.priority,
-                                                   .compression = options.compression,
-                                                   .trace = options.trace,
-                                                   .metadata = options.metadata,
-                                                   .trace_state = options.trace_state,
-                                                   .deadline = options.deadline,
-                                                   .parent = options.parent,
-                                                   .answered_by = options.answered_by});
+    absl::StatusOr<Stream> stream = to.OpenStream(id_, bytes.view(), RawOptions(options));
     if (!stream.ok()) return internal::WithHandlerName(stream.status(), id_.name());
     return CallerStream(*std::move(stream), limits_);
   }
@@ -212,7 +198,26 @@ class StreamHandler {
   }
 
  private:
+  friend class PeerGroup;
+
   static constexpr bool kHasPayload = !std::is_same_v<Payload, NoPayload>;
+
+  StreamOptions RawOptions(const OpenOptions& options) const {
+    return {.has_input = kHasInput,
+            .in_capacity = capacities_.in,
+            .out_capacity = capacities_.out,
+            .window = capacities_.window,
+            .timeout = options.timeout,
+            .wait_for_ready = options.wait_for_ready,
+            .priority = options.priority,
+            .compression = options.compression,
+            .trace = options.trace,
+            .metadata = options.metadata,
+            .trace_state = options.trace_state,
+            .deadline = options.deadline,
+            .parent = options.parent,
+            .answered_by = options.answered_by};
+  }
 
   template <typename Function>
   static auto ResultOfCall() {

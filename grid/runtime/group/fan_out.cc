@@ -21,14 +21,80 @@ namespace {
 // The error of a quorum names this many of the failed peers.
 constexpr size_t kNamedFailures = 5;
 
-const std::string* QuorumTargetPath(const RawPeerRequest& target) {
-  return target.subroute.empty() ? nullptr : &target.subroute;
-}
-
 }  // namespace
 
 std::string QuorumTargetName(const std::string& peer, const std::string& subroute) {
   return subroute.empty() ? peer : absl::StrCat(peer, " (subroute ", subroute, ")");
+}
+
+absl::Status QuorumSize::Check() const {
+  if (needed <= all) return absl::OkStatus();
+  return NotSent(absl::UnavailableError(absl::StrCat(
+      "no quorum: ", needed, " responses are needed, but the ", has_targets ? "call" : "group",
+      " has ", all, has_targets ? " targets" : " peers")));
+}
+
+absl::Status NoQuorumError(const QuorumSize& size, const std::deque<RawPeerResult>& results,
+                           Delivery worst, bool cancelled, size_t most_named) {
+  std::string causes;
+  std::optional<absl::Status> common;  // the first failure, if all have its code
+  size_t failed = 0;
+  for (const RawPeerResult& result : results) {
+    const absl::Status& status = result.response.status();
+    worst = std::max(worst, status.ok() ? Delivery::kExecuted : DeliveryOf(status));
+    if (status.ok()) continue;
+    // The parent call may have cancelled it.
+    cancelled =
+        cancelled || (absl::IsCancelled(status) && DeliveryOf(status) != Delivery::kExecuted);
+    if (!common.has_value()) common = status;
+    if (common->code() != status.code()) common = absl::UnavailableError("");
+    if (failed++ >= most_named) continue;
+    const std::string name = QuorumTargetName(result.peer, result.subroute);
+    // Most connection errors name the peer themselves.
+    const bool named =
+        DeliveryOf(status) != Delivery::kExecuted && absl::StrContains(status.message(), name);
+    absl::StrAppend(&causes, "; ", named ? "" : absl::StrCat(name, ": "), status.message());
+  }
+  if (cancelled) common = absl::CancelledError("");
+  const std::string text = absl::StrCat("no quorum: ", size.needed, " of ", size.all,
+                                        size.has_targets ? " targets" : " peers",
+                                        " are needed, but ", failed, " failed", causes);
+  return WithDelivery(WithText(common.value_or(absl::UnavailableError("")), text), worst);
+}
+
+void NotifyOfResult(const absl::AnyInvocable<void(RawPeerResult) const>& on_result,
+                    RawPeerResult result, const absl::StatusOr<Buffer>& response,
+                    BufferPool& pool) {
+  if (response.ok()) {
+    result.response = PayloadRef(*response).Take(pool);
+  } else {
+    result.response = response.status();
+  }
+  RunCallback(nullptr, [&] { on_result(std::move(result)); });
+}
+
+void WarnOfMissedWrite(const Peer& peer, const std::string& target, HandlerId handler,
+                       const char* function, const absl::Status& outcome) {
+  // kNotFound is an ordinary response to a read.
+  if (absl::IsCancelled(outcome) || absl::IsNotFound(outcome)) return;
+  ManagerContext& context = peer.core()->context();
+  if (!context.WarningIsDue("quorum " + peer.host())) return;
+  const HandlerEntry entry{
+      .id = handler, .function = SingleFunction(), .name = std::string(handler.name())};
+  context.Log(LogLevel::kWarning,
+              absl::StrCat(
+                  target, " has failed a request that a quorum has accepted, and may lack data of ",
+                  entry.Describe(), ": ", outcome.message(), "; pass a callback to ", function,
+                  " to learn each peer's result"));
+}
+
+// Completions without an executor of their own all run on the first loop, and so never concurrently.
+void CompleteFromEvent(const LoopRef& home, ReadyCompletion ready) {
+  IoLoop* const here = home.loops->Here();
+  if (here != nullptr && (here->index() == 0 || ready.HasExecutorBeside(here->io()))) {
+    return ready.Run(&here->io());
+  }
+  CompleteLater(home, std::move(ready));
 }
 
 FanOut::FanOut(std::shared_ptr<PeerSet> set, const std::string* path, const GroupView* view)
@@ -61,14 +127,11 @@ LoopRef FanOut::home() const { return {set_->core()->context().loops, 0}; }
 
 bool FanOut::AwaitQuorum(size_t needed, bool cancel_rest, absl::Status refusal,
                          ResultCallback on_result, RawQuorumCompletion completion) {
-  needed_ = needed != 0 ? needed : calls_.size() / 2 + 1;
+  const QuorumSize size(needed, calls_.size(), has_targets_);
+  needed_ = size.needed;
   cancel_rest_ = cancel_rest;
   on_result_ = std::move(on_result);
-  if (refusal.ok() && needed_ > calls_.size()) {
-    refusal = NotSent(absl::UnavailableError(absl::StrCat(
-        "no quorum: ", needed_, " responses are needed, but the ", has_targets_ ? "call" : "group",
-        " has ", calls_.size(), has_targets_ ? " targets" : " peers")));
-  }
+  refusal.Update(size.Check());
   if (!refusal.ok()) {
     Refuse(refusal, completion.With(refusal));
     return false;
@@ -113,7 +176,8 @@ void FanOut::Prepare(HandlerId handler, RequestOptions& options) {
   options.attachment_into = {};
   options.answered_by = nullptr;
   const TimePoint now = set_->core()->context().clock->Now();
-  handler_ = handler;
+  handler_name_ = handler.name();
+  handler_ = handler.Named(handler_name_);
   begun_ = now;
   timeout_ = DeadlineOf(options, now, set_->core()->context().options.timeouts.request) - now;
 }
@@ -170,38 +234,20 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
     if (warns && !result.response.ok())
       WarnIfMissed(calls_[result.index], result.response.status());
   }
-  // Completions without an executor of their own all run on the first loop, and so never concurrently.
-  IoLoop* const here = set_->core()->context().loops->Here();
-  if (here != nullptr && (here->index() == 0 || ready->HasExecutorBeside(here->io()))) {
-    return ready->Run(&here->io());
-  }
-  CompleteLater(home(), *std::move(ready));
+  CompleteFromEvent(home(), *std::move(ready));
 }
 
 void FanOut::Notify(const Call& call, const absl::StatusOr<Buffer>& reply) const {
-  RawPeerResult result{{.peer = call.to.member().host, .metadata = call.response_metadata},
-                       SubrouteOf(call),
-                       call.index};
-  if (reply.ok()) {
-    // A copy, because both the callback and the completion may change their response.
-    result.response = set_->core()->context().pool->Copy(reply->view());
-    if (reply->has_attachment()) result.response->Attach(reply->attachment());
-  } else {
-    result.response = reply.status();
-  }
-  RunCallback(nullptr, [&] { on_result_(std::move(result)); });
+  NotifyOfResult(on_result_,
+                 {{.peer = call.to.member().host, .metadata = call.response_metadata},
+                  SubrouteOf(call),
+                  call.index},
+                 reply, *set_->core()->context().pool);
 }
 
 void FanOut::WarnIfMissed(const Call& call, const absl::Status& outcome) const {
-  // kNotFound is an ordinary response to a read.
-  if (absl::IsCancelled(outcome) || absl::IsNotFound(outcome)) return;
-  ManagerContext& context = set_->core()->context();
-  if (!context.WarningIsDue("quorum " + call.to.member().host)) return;
-  context.Log(
-      LogLevel::kWarning,
-      absl::StrCat(QuorumTargetName(call.to.member().host, SubrouteOf(call)),
-                   " has failed a request that a quorum has accepted, and may lack data: ",
-                   outcome.message(), "; pass a callback to Quorum to learn each peer's result"));
+  WarnOfMissedWrite(*call.to.peer, QuorumTargetName(call.to.member().host, SubrouteOf(call)),
+                    handler_, "Quorum", outcome);
 }
 
 void FanOut::Next(RawResultCompletion completion) {
@@ -239,42 +285,17 @@ std::optional<ReadyCompletion> FanOut::Deliver() {
 std::optional<ReadyCompletion> FanOut::Decide() {
   const size_t in_flight = calls_.size() - ended_;
   if (succeeded_ < needed_ && succeeded_ + in_flight >= needed_) return std::nullopt;
-  RawQuorum outcome =
-      succeeded_ < needed_ ? RawQuorum(NoQuorumError()) : std::vector<RawPeerResult>();
+  RawQuorum outcome = std::vector<RawPeerResult>();
+  if (succeeded_ < needed_) {
+    outcome = NoQuorumError({needed_, calls_.size(), has_targets_}, unread_,
+                            in_flight > 0 ? Delivery::kMaybeExecuted : Delivery::kNotSent,
+                            cancelled_, kNamedFailures);
+  }
   for (RawPeerResult& result : unread_) {
     if (outcome.ok() && result.response.ok()) outcome->push_back(std::move(result));
   }
   if (cancel_rest_) CancelCalls();
   return quorum_.With(std::move(outcome));
-}
-
-absl::Status FanOut::NoQuorumError() const {
-  std::string text = absl::StrCat("no quorum: ", needed_, " of ", calls_.size(),
-                                  has_targets_ ? " targets" : " peers", " are needed, but ",
-                                  ended_ - succeeded_, " failed");
-  Delivery worst = succeeded_ > 0           ? Delivery::kExecuted
-                   : ended_ < calls_.size() ? Delivery::kMaybeExecuted
-                                            : Delivery::kNotSent;
-  std::optional<absl::Status> common;  // the first failure, if all have its code
-  size_t failed = 0;
-  bool cancelled = false;  // through the parent call
-  for (const RawPeerResult& result : unread_) {
-    const absl::Status& status = result.response.status();
-    if (status.ok()) continue;
-    worst = std::max(worst, DeliveryOf(status));
-    cancelled =
-        cancelled || (absl::IsCancelled(status) && DeliveryOf(status) != Delivery::kExecuted);
-    if (!common.has_value()) common = status;
-    if (common->code() != status.code()) common = absl::UnavailableError("");
-    if (failed++ >= kNamedFailures) continue;
-    const std::string name = QuorumTargetName(result.peer, result.subroute);
-    // Most connection errors name the peer themselves.
-    const bool named =
-        DeliveryOf(status) != Delivery::kExecuted && absl::StrContains(status.message(), name);
-    absl::StrAppend(&text, "; ", named ? "" : absl::StrCat(name, ": "), status.message());
-  }
-  if (cancelled_ || cancelled) common = absl::CancelledError("");
-  return WithDelivery(WithText(common.value_or(absl::UnavailableError("")), text), worst);
 }
 
 void FanOut::Cancel() {

@@ -21,6 +21,7 @@
 #include "absl/status/statusor.h"
 #include "grid/runtime/group/peer_set.h"
 #include "grid/runtime/io/io_loop.h"
+#include "handlers/delivery.h"
 #include "handlers/peer_result.h"
 #include "handlers/requester.h"
 
@@ -30,6 +31,35 @@ class GroupCall;
 
 // Names a peer and its subroute, which may be empty, in errors and warnings.
 std::string QuorumTargetName(const std::string& peer, const std::string& subroute);
+
+// The subroute of a target, as GroupCall takes it.
+inline const std::string* QuorumTargetPath(const RawPeerRequest& target) {
+  return target.subroute.empty() ? nullptr : &target.subroute;
+}
+
+// What the quorums of requests and of uploads share.
+struct QuorumSize {
+  // `count` 0: a majority.
+  QuorumSize(size_t count, size_t of, bool are_targets)
+      : needed(count != 0 ? count : of / 2 + 1), all(of), has_targets(are_targets) {}
+  // An error if more are needed than there are.
+  absl::Status Check() const;
+
+  size_t needed, all;
+  bool has_targets;  // otherwise they are the peers of a group
+};
+// Names the first `most_named` failures among `results`. Its delivery class is at least `worst`.
+absl::Status NoQuorumError(const QuorumSize& size, const std::deque<RawPeerResult>& results,
+                           Delivery worst, bool cancelled, size_t most_named);
+// Calls `on_result` with `result` and a copy of `response`, because both the callback and the
+// completion may change theirs.
+void NotifyOfResult(const absl::AnyInvocable<void(RawPeerResult) const>& on_result,
+                    RawPeerResult result, const absl::StatusOr<Buffer>& response, BufferPool& pool);
+// Logs a failure beside a successful quorum, at a limited rate. `function` has started the quorum.
+void WarnOfMissedWrite(const Peer& peer, const std::string& target, HandlerId handler,
+                       const char* function, const absl::Status& outcome);
+// As CompleteLater, but not for an initiating function: it may run the completion at once.
+void CompleteFromEvent(const LoopRef& home, ReadyCompletion ready);
 
 class FanOut final : public std::enable_shared_from_this<FanOut> {
  public:
@@ -83,7 +113,6 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   std::optional<ReadyCompletion> Deliver() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the completion of a quorum that has been reached, or is out of reach.
   std::optional<ReadyCompletion> Decide() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::Status NoQuorumError() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void CancelCalls() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   LoopRef home() const;
 
@@ -92,6 +121,7 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   std::deque<Call> calls_;
   std::vector<std::string> subroutes_;  // of each call, if has_targets_
   HandlerId handler_{0};
+  std::string handler_name_;  // the program's may be gone when the last call fails
   TimePoint begun_;
   Duration timeout_{0};
 

@@ -363,6 +363,11 @@ void PeerSet::AddLatency(HandlerId handler, Duration took, bool hedged_early) {
   if (hedged_early) delay.OnEarlyHedge(took == HedgeDelay::kOvertaken);
 }
 
+void PeerSet::CountDropped() {
+  std::lock_guard lock(mutex_);
+  ++stats_.dropped;
+}
+
 PeerGroupStats PeerSet::Stats() const {
   if (core_->Inherited()) return {};
   std::lock_guard lock(mutex_);

@@ -155,6 +155,7 @@ class PeerSet {
   // For HedgeDelay::Add. `hedged_early`: the call has sent an early hedge.
   void AddLatency(HandlerId handler, Duration took, bool hedged_early);
 
+  void CountDropped();
   PeerGroupStats Stats() const;
 
  private:

@@ -24,6 +24,7 @@
 #include "grid/runtime/link/handler_calls.h"
 #include "grid/runtime/link/link_table.h"
 #include "grid/runtime/link/orphans.h"
+#include "grid/runtime/link/trailing_streams.h"
 #include "handlers/handler_table.h"
 #include "handlers/internal/interceptor_chain.h"
 #include "serialization/control_payloads.h"
@@ -83,6 +84,7 @@ class ManagerContext {
   // One for each loop; none if the I/O threads or the workers are the program's.
   std::vector<std::unique_ptr<Dispatcher>> dispatchers;
   const std::shared_ptr<Orphans> orphans = std::make_shared<Orphans>(alarms, options.log);
+  TrailingStreams trailing{options.limits};
   LinkTable links;
   InstanceId instance{};
 

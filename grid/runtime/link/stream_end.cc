@@ -159,9 +159,14 @@ void StreamEnd::CloseSend() {
     if (!self.SendOutbox(session, mux) || self.blocked_write_.has_value()) {
       self.close_after_write_ = true;
     } else {
-      session->CloseSend(mux);
+      self.HalfClose(*session, mux);
     }
   });
+}
+
+void StreamEnd::HalfClose(Session& session, StreamMux* mux) {
+  half_closed_.store(true, std::memory_order_release);
+  session.CloseSend(mux);
 }
 
 void StreamEnd::Cancel() {

@@ -22,6 +22,7 @@
 #include <mutex>
 #include <optional>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -65,6 +66,13 @@ class StreamEnd final : public StreamBackend,
             std::shared_ptr<internal::Alarms> alarms, const Compression& compression,
             bool read_pieces, internal::OutcomeReport report);
   ~StreamEnd() override;
+
+  // Takes over a stream that a Peer has opened. Dropping the result does not cancel it.
+  static std::shared_ptr<StreamEnd> Take(Stream stream) {
+    return std::static_pointer_cast<StreamEnd>(std::exchange(stream.backend_, nullptr));
+  }
+  // Caller's end: whether the session has got all messages and the half-close. Any thread.
+  bool half_closed() const { return half_closed_.load(std::memory_order_acquire); }
 
   // Caller's end, before the object is shared: errors name `handler`, and cancelling `parent`
   // cancels the stream.
@@ -198,6 +206,7 @@ class StreamEnd final : public StreamBackend,
   absl::Status WhyClosed();
   absl::Status SendError() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
+  void HalfClose(Session& session, StreamMux* mux);
   void FinishAfterWrites(Session* session, StreamMux* mux, absl::Status status);
   // During a drain, after Finish with an error: requests credit for the blocked write, so that a paused
   // caller neither holds up the drain nor loses the message.
@@ -236,6 +245,7 @@ class StreamEnd final : public StreamBackend,
   std::shared_ptr<Link> former_link_;  // of a kept stream, whose context refers to it
 
   std::atomic<bool> draining_{false};
+  std::atomic<bool> half_closed_{false};
   // The program writes from another thread than the loop's. Until then the outbox is not used.
   std::atomic<bool> writes_ahead_{false};
   // Set with mutex_ held and cleared without, so that a write on the loop's thread locks once.

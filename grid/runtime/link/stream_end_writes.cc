@@ -260,7 +260,7 @@ void StreamEnd::OnSendable() {
 // What was asked for while a write waited.
 void StreamEnd::AfterWrite(Session* session, StreamMux* mux) {
   if (mux == nullptr || !SendOutbox(session, mux)) return;
-  if (std::exchange(close_after_write_, false)) session->CloseSend(mux);
+  if (std::exchange(close_after_write_, false)) HalfClose(*session, mux);
   if (!finish_after_write_.has_value()) return;
   FinishNow(session, mux, *finish_after_write_);
 }

@@ -108,7 +108,10 @@ class PeerGroupTest : public ScenarioTest {
     EXPECT_TRUE(events_.empty());
   }
   size_t QuorumWarnings(const std::string& peer = "") {
-    return cluster().log(0).Count(peer + " has failed a request that a quorum", LogLevel::kWarning);
+    return cluster().log(0).Count(peer +
+                                      " has failed a request that a quorum has accepted, and may "
+                                      "lack data of handler 120 (group.which)",
+                                  LogLevel::kWarning);
   }
   std::optional<PeerResult<int>> Next(PeerResults<int>& results) {
     testing::Probe<std::optional<PeerResult<int>>> probe;

@@ -1,0 +1,382 @@
+#include "grid/runtime/group/quorum_upload.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "grid/base/if_alive.h"
+#include "grid/runtime/group/group_call.h"
+#include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/link/stream_end.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "handlers/delivery.h"
+#include "handlers/internal/status_text.h"
+#include "handlers/internal/user_code.h"
+
+namespace grid::internal {
+namespace {
+
+size_t UploadedBytes(const Buffer& message) { return message.size() + message.attachment().size(); }
+
+const absl::Status& TooFewTargetsError() {
+  static const auto& error =
+      *new absl::Status(absl::CancelledError("cancelled, because too few targets are left"));
+  return error;
+}
+
+}  // namespace
+
+QuorumUpload::QuorumUpload(std::shared_ptr<PeerSet> set, const Terms& terms,
+                           FanOut::ResultCallback on_result)
+    : set_(std::move(set)),
+      terms_(terms),
+      on_result_(std::move(on_result)),
+      rules_(terms.size.all, terms.size.needed, terms.max_backlog, context().clock->Now()),
+      targets_(terms.size.all) {}
+
+ManagerContext& QuorumUpload::context() const { return set_->core()->context(); }
+absl::Status QuorumUpload::CheckMayBlock() const { return context().loops->CheckMayBlock(); }
+
+// --- The program's side ---
+
+void QuorumUpload::Open(const std::vector<ChosenPeer>& peers, const QuorumRequests& requests,
+                        const absl::Status& refusal, StreamOptions options) {
+  options.answered_by = nullptr;
+  has_deadline_ = options.timeout.count() != 0 ||
+                  std::min(options.deadline, options.parent.Get().deadline) != TimePoint::max();
+  window_bytes_ = options.window.bytes;
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    const RawPeerRequest& to = requests.targets[i];
+    Target& target = targets_[i];
+    target.host = to.peer;
+    target.subroute = to.subroute;
+    target.name = QuorumTargetName(to.peer, to.subroute);
+    target.peer = peers[i].peer;
+    const BytesView initial = (requests.has_targets ? to.request : requests.common).view();
+    const GroupCall call(terms_.handler, QuorumTargetPath(to));
+    absl::StatusOr<Stream> opened =
+        refusal.ok() ? call.OpenStream(*target.peer, initial, options) : refusal;
+    if (opened.ok()) {
+      target.stream = StreamEnd::Take(*std::move(opened));
+      continue;
+    }
+    target.stream =
+        std::make_shared<StreamEnd>(context().pool, LoopRef{context().loops, 0}, context().alarms,
+                                    Compression(), false, OutcomeReport());
+    target.stream->Fail(opened.status());
+    rules_.Drop(i);
+  }
+  for (size_t i = 0; i < targets_.size(); ++i) Read(i);
+}
+
+void QuorumUpload::Write(UploadMessages messages, WriteHandler completion,
+                         const Blocking* blocking) {
+  const auto refuse = [&](const absl::Status& why) {
+    CompleteLater({context().loops, 0}, completion.With(NotSent(why)));
+  };
+  if (set_->core()->Inherited()) return refuse(InheritedError());
+  if (!messages.encoded.ok()) return refuse(PayloadError("message", messages.encoded));
+  if (terms_.size.has_targets && messages.each.size() != targets_.size()) {
+    return refuse(absl::InvalidArgumentError(
+        absl::StrCat("Write has ", messages.each.size(), " messages for ", targets_.size(),
+                     " targets: pass one for each target, also for those that have failed")));
+  }
+  std::vector<Buffer> buffers;
+  buffers.reserve(messages.each.size());
+  for (ScratchBuffer& one : messages.each) buffers.push_back(one.payload().Take(*context().pool));
+  Lock lock = Enter();
+  if (const absl::Status idle = CheckIdle(); !idle.ok()) {
+    lock.unlock();
+    return refuse(idle);
+  }
+  BeginWait(completion.cancellation_slot(), blocking);
+  writer_ = std::move(completion);
+  unwritten_ = std::move(buffers);
+  rules_.RequestWrite();
+  Leave(std::move(lock), /*in_event=*/false);
+}
+
+void QuorumUpload::Finish(RawQuorumCompletion completion, const Blocking* blocking) {
+  const LoopRef home{context().loops, 0};
+  if (set_->core()->Inherited()) return CompleteLater(home, completion.With(InheritedError()));
+  Lock lock = Enter();
+  if (const absl::Status idle = CheckIdle(); !idle.ok()) {
+    lock.unlock();
+    return CompleteLater(home, completion.With(idle));
+  }
+  BeginWait(completion.cancellation_slot(), blocking);
+  finisher_ = std::move(completion);
+  rules_.Finish();
+  Leave(std::move(lock), /*in_event=*/false);
+}
+
+void QuorumUpload::Cancel(bool unless_finishing) {
+  if (set_->core()->Inherited()) return;
+  Lock lock = Enter();
+  if (unless_finishing && rules_.finishing()) return;
+  DropAll(absl::CancelledError(unless_finishing ? "the upload was dropped before Finish"
+                                                : "the upload was cancelled"));
+  Leave(std::move(lock), /*in_event=*/false);
+}
+
+absl::Status QuorumUpload::CheckIdle() const {
+  if (rules_.finishing()) {
+    return absl::FailedPreconditionError("Finish has been called: open another upload");
+  }
+  return writer_ ? absl::FailedPreconditionError("a Write is in progress: await it first")
+                 : absl::OkStatus();
+}
+
+void QuorumUpload::BeginWait(asio::cancellation_slot slot, const Blocking* blocking) {
+  ++waits_;
+  blocks_ = blocking != nullptr;
+  if (slot.is_connected()) {
+    OnCancellation(slot, IfAlive(this, &QuorumUpload::Interrupt, waits_,
+                                 absl::CancelledError("the wait for the upload was cancelled")));
+  }
+  if (!blocks_ || !blocking->timeout.has_value()) return;
+  timeout_ = context().alarms->At(
+      DeadlineAfter(context().clock->Now(), *blocking->timeout),
+      IfAlive(this, &QuorumUpload::Interrupt, waits_,
+              absl::DeadlineExceededError("the upload did not proceed before the timeout")));
+}
+
+void QuorumUpload::Interrupt(uint64_t wait, const absl::Status& why) {
+  Lock lock = Enter();
+  if (wait != waits_) return;
+  if (writer_) {
+    EndWait(writer_.With(NotSent(why)), /*in_event=*/false);
+  } else if (finisher_) {
+    DropAll(why);
+  }
+  Leave(std::move(lock), /*in_event=*/false);
+}
+
+void QuorumUpload::EndWait(ReadyCompletion ready, bool in_event) {
+  if (timeout_.has_value()) context().alarms->Cancel(*std::exchange(timeout_, std::nullopt));
+  due_.emplace_back([this, ready = std::move(ready), unwritten = std::exchange(unwritten_, {}),
+                     blocks = blocks_, in_event]() mutable {
+    unwritten.clear();
+    if (blocks) return ready.Run(nullptr);
+    const LoopRef home{context().loops, 0};
+    in_event ? CompleteFromEvent(home, std::move(ready)) : CompleteLater(home, std::move(ready));
+  });
+}
+
+// --- Acting on the rules ---
+
+QuorumUpload::Lock QuorumUpload::Enter() {
+  Lock lock(mutex_);
+  rules_.Advance(context().clock->Now());
+  return lock;
+}
+
+void QuorumUpload::Leave(Lock lock, bool in_event) {
+  // A completion may drop the handle.
+  const std::shared_ptr<QuorumUpload> keep = shared_from_this();
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    if (!rules_.IsStraggler(i)) continue;
+    set_->CountDropped();
+    Drop(i, absl::DeadlineExceededError(
+                "dropped as a straggler: it has held up the upload while a quorum was idle"));
+  }
+  if (rules_.lost()) DropAll(TooFewTargetsError());
+  const bool appends = writer_ && rules_.HasRoom();
+  if (appends) Append();
+  for (size_t i = 0; i < targets_.size(); ++i) TakeStep(i);
+  if (appends) EndWait(writer_.With(absl::OkStatus()), in_event);
+  if (finisher_ && rules_.reached()) OnReached(in_event);
+  if (rules_.all_ended()) {
+    if (writer_) EndWait(writer_.With(Error()), in_event);
+    if (finisher_) EndWait(finisher_.With(Error()), in_event);
+    if (timeout_.has_value()) context().alarms->Cancel(*timeout_);
+  }
+  if (rules_.IsHeld() && !std::exchange(ticks_, true)) {
+    context().alarms->After(UploadRules::kTick, IfAlive(this, &QuorumUpload::OnTick));
+  }
+  std::vector<absl::AnyInvocable<void()>> due = std::exchange(due_, {});
+  lock.unlock();
+  for (auto& action : due) std::exchange(action, nullptr)();
+}
+
+void QuorumUpload::Append() {
+  const auto message = [this](size_t i) -> const Buffer& {
+    return unwritten_[terms_.size.has_targets ? i : 0];
+  };
+  rules_.Append([&](size_t i) { return UploadedBytes(message(i)); });
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    if (rules_.IsLive(i)) targets_[i].backlog.PushBack(Share(message(i), *context().pool));
+  }
+}
+
+void QuorumUpload::TakeStep(size_t index) {
+  Target& target = targets_[index];
+  const UploadRules::Step step = rules_.TakeStep(index);
+  if (step == UploadRules::Step::kHalfClose) {
+    due_.emplace_back([&target] { target.stream->CloseSend(); });
+  }
+  if (step != UploadRules::Step::kWrite) return;
+  due_.emplace_back([this, index, message = target.backlog.PopFront()]() mutable {
+    WriteHandler written([self = shared_from_this(), index,
+                          bytes = UploadedBytes(message)](const absl::Status& status) {
+      self->OnWritten(index, bytes, status);
+    });
+    targets_[index].stream->StartWrite(std::move(message), std::move(written));
+  });
+}
+
+void QuorumUpload::Drop(size_t index, const absl::Status& cause) {
+  if (!rules_.Drop(index)) return;
+  Target& target = targets_[index];
+  target.dropped = cause;
+  due_.emplace_back(
+      [&target, unsent = std::exchange(target.backlog, {})] { target.stream->Cancel(); });
+}
+
+void QuorumUpload::DropAll(const absl::Status& cause) {
+  for (size_t i = 0; i < targets_.size(); ++i) Drop(i, cause);
+}
+
+void QuorumUpload::OnReached(bool in_event) {
+  std::vector<RawPeerResult> responses;
+  for (RawPeerResult& result : std::exchange(results_, {})) {
+    result.response.ok() ? responses.push_back(std::move(result)) : WarnIfFailed(result);
+  }
+  if (terms_.checks_majority) {
+    due_.emplace_back([this] { set_->WarnIfMinority(terms_.size.needed); });
+  }
+  if (terms_.cancels_rest)
+    DropAll(absl::CancelledError("cancelled, because a quorum has succeeded"));
+  const TimePoint now = context().clock->Now();
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    if (rules_.IsLive(i)) LetTrail(i, now);
+  }
+  EndWait(finisher_.With(std::move(responses)), in_event);
+  if (has_deadline_ || rules_.all_ended()) return;
+  timeout_ = context().alarms->At(DeadlineAfter(now, context().options.timeouts.request),
+                                  IfAlive(this, &QuorumUpload::OnRestExpired));
+}
+
+void QuorumUpload::LetTrail(size_t index, TimePoint now) {
+  Target& target = targets_[index];
+  // Count what a hung replica has received, too. It holds a window and one more message.
+  const size_t unread = std::min(target.sent, window_bytes_ + rules_.largest(index));
+  target.trailing = context().trailing.Add(target.name, rules_.backlog(index) + unread,
+                                           IfAlive(this, &QuorumUpload::Evict, index), now, due_);
+}
+
+void QuorumUpload::WarnIfFailed(const RawPeerResult& result) {
+  if (on_result_ != nullptr || terms_.cancels_rest) return;
+  due_.emplace_back([this, &target = targets_[result.index], status = result.response.status()] {
+    WarnOfMissedWrite(*target.peer, target.name, terms_.handler, "OpenQuorum", status);
+  });
+}
+
+absl::Status QuorumUpload::Error() const {
+  Delivery worst = Delivery::kNotSent;
+  std::string text;
+  for (const RawPeerResult& result : cancelled_) {
+    worst = std::max(worst, DeliveryOf(result.response.status()));
+    absl::StrAppend(&text, "; ", targets_[result.index].name, ": ",
+                    result.response.status().message());
+  }
+  const absl::Status error =
+      NoQuorumError(terms_.size, results_, worst, /*cancelled=*/false, /*most_named=*/SIZE_MAX);
+  return WithText(error, absl::StrCat(error.message(), text));
+}
+
+// --- Events ---
+
+void QuorumUpload::Read(size_t index) {
+  targets_[index].stream->StartRead(
+      ReadHandler([self = shared_from_this(), index](ReadResult read) {
+        self->OnRead(index, std::move(read));
+      }));
+}
+
+void QuorumUpload::OnRead(size_t index, ReadResult read) {
+  if (!read.ok() || !read->has_value()) return OnEnded(index, read.status());
+  Lock lock = Enter();
+  if (targets_[index].reply.has_value()) {
+    Drop(index, absl::FailedPreconditionError(
+                    "the handler has sent a second message: it may send only one, as its result"));
+  } else {
+    targets_[index].reply = std::move(**read);
+  }
+  Leave(std::move(lock));
+  Read(index);
+}
+
+absl::StatusOr<Buffer> QuorumUpload::ResultOf(Target& target, const absl::Status& end) const {
+  const auto misused = [](const char* text) {
+    return WithDelivery(absl::FailedPreconditionError(text), Delivery::kExecuted);
+  };
+  if (!end.ok() && (target.dropped.ok() || !absl::IsCancelled(end) || IsRemote(end))) {
+    return GroupError(end, *target.peer);
+  }
+  if (!end.ok()) return WithDelivery(target.dropped, DeliveryOf(end));
+  if (!target.stream->half_closed()) {
+    return misused(
+        "the handler has returned OK before the end of the upload: it must read to the end");
+  }
+  if (!target.dropped.ok()) return WithDelivery(target.dropped, Delivery::kExecuted);
+  if (target.reply.has_value()) return *std::move(target.reply);
+  if (!terms_.needs_result) return Buffer();
+  return misused("the handler has sent no result: write one, or define its messages as NoPayload");
+}
+
+void QuorumUpload::OnEnded(size_t index, const absl::Status& end) {
+  Target& target = targets_[index];
+  Lock lock = Enter();
+  RawPeerResult result{{target.host, ResultOf(target, end)}, target.subroute, index};
+  const bool succeeded = result.response.ok();
+  const bool cancelled =
+      target.dropped == TooFewTargetsError() && absl::IsCancelled(result.response.status());
+  if (!succeeded) Drop(index, result.response.status());
+  // Before the result counts, so that no other thread can complete the quorum with it earlier.
+  if (on_result_ != nullptr) {
+    Leave(std::move(lock));
+    NotifyOfResult(on_result_, {{target.host}, target.subroute, index}, result.response,
+                   *context().pool);
+    lock = Enter();
+  }
+  context().trailing.OnEnded(target.name, target.trailing, succeeded, context().clock->Now());
+  if (!rules_.reached()) {
+    (cancelled ? cancelled_ : results_).push_back(std::move(result));
+  } else if (!succeeded && !target.peer->ended()) {  // a stop or a removal cancels the rest
+    WarnIfFailed(result);
+  }
+  rules_.OnEnded(index, succeeded);
+  Leave(std::move(lock));
+}
+
+void QuorumUpload::OnWritten(size_t index, size_t bytes, const absl::Status& status) {
+  Lock lock = Enter();
+  targets_[index].sent += bytes;
+  if (!status.ok()) Drop(index, status);
+  rules_.OnWritten(index, bytes);
+  Leave(std::move(lock));
+}
+
+void QuorumUpload::OnTick() {
+  Lock lock = Enter();
+  ticks_ = false;
+  Leave(std::move(lock));
+}
+
+void QuorumUpload::Evict(size_t index) {
+  Lock lock = Enter();
+  if (rules_.IsLive(index)) set_->CountDropped();
+  Drop(index, absl::ResourceExhaustedError(
+                  "dropped, because too many uploads that have their quorum still wait for it"));
+  Leave(std::move(lock));
+}
+
+void QuorumUpload::OnRestExpired() {
+  Lock lock = Enter();
+  DropAll(
+      absl::DeadlineExceededError("it has not finished within Timeouts::request after the quorum"));
+  Leave(std::move(lock));
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,130 @@
+#include "grid/runtime/group/upload_rules.h"
+
+#include <algorithm>
+#include <cstdint>
+
+#include "grid/base/invariant.h"
+
+namespace grid::internal {
+namespace {
+
+// A longer time between two events counts as this. It may be a pause of the source or of this process.
+constexpr Duration kLongestUploadStep = std::chrono::seconds(1);
+
+// The pace is that of the last few backlogs.
+constexpr size_t kPacedBacklogs = 8;
+
+}  // namespace
+
+UploadRules::Backlog UploadRules::BacklogFor(const StreamWindow& window, size_t bytes) {
+  const uint64_t initial = std::max<uint64_t>(window.bytes, 1);
+  if (bytes == 0) bytes = std::max(initial, window.max_bytes);
+  const uint64_t growth = std::min<uint64_t>((bytes - 1) / initial + 1, UINT32_MAX);
+  return {bytes, std::max<size_t>(growth * window.messages, bytes / kLeastBytes)};
+}
+
+void UploadRules::Advance(TimePoint now) {
+  const Duration elapsed = std::clamp(now - now_, Duration(0), kLongestUploadStep);
+  const bool held = IsHeld();
+  // The quorum has worked off its backlog since the last write, so that time belongs to its pace.
+  if (held && throttled_bytes_ == 0) free_time_ += since_append_;
+  const Duration busy = std::clamp(busy_until_ - now_, Duration(0), elapsed);
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    Target& target = targets_[i];
+    const bool holds = held && IsFull(target);
+    const Duration waited = holds ? elapsed - busy : Duration(0);
+    target.allowance = std::min(target.allowance + elapsed - waited, kAllowance) - waited;
+    if (holds) throttled_bytes_ = backlog(i);
+  }
+  since_append_ += elapsed;
+  now_ = now;
+}
+
+void UploadRules::Append(absl::FunctionRef<size_t(size_t)> bytes) {
+  GRID_INVARIANT(HasRoom() && !finishing_);
+  size_t largest = kLeastBytes;
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    if (!IsLive(i)) continue;
+    const size_t size = bytes(i);
+    targets_[i].backlog.bytes += size;
+    ++targets_[i].backlog.messages;
+    targets_[i].largest = std::max(targets_[i].largest, size);
+    largest = std::max(largest, size);
+  }
+  if (throttled_bytes_ > 0) {
+    throttled_bytes_ -= std::min(throttled_bytes_, largest);
+    const double share = static_cast<double>(largest) / static_cast<double>(free_bytes_);
+    const auto takes = std::chrono::duration_cast<Duration>(free_time_ * share);
+    busy_until_ = std::min(std::max(busy_until_, now_) + takes, now_ + kLongestUploadStep);
+  } else {
+    if (free_bytes_ / kPacedBacklogs > most_.bytes) {
+      free_time_ /= 2;
+      free_bytes_ /= 2;
+    }
+    free_time_ += since_append_;
+    free_bytes_ += largest;
+  }
+  since_append_ = Duration(0);
+  wants_write_ = false;
+}
+
+void UploadRules::Finish() {
+  finishing_ = true;
+  wants_write_ = false;
+}
+
+UploadRules::Step UploadRules::TakeStep(size_t target) {
+  Target& of = targets_[target];
+  if (of.state != State::kOpen || of.writing || lost()) return Step::kNone;
+  of.writing = of.backlog.messages > 0;
+  if (of.writing) return Step::kWrite;
+  if (!finishing_) return Step::kNone;
+  of.state = State::kClosed;
+  return Step::kHalfClose;
+}
+
+void UploadRules::OnWritten(size_t target, size_t bytes) {
+  GRID_INVARIANT(targets_[target].writing);
+  targets_[target].writing = false;
+  if (!IsLive(target)) return;
+  Deduct(targets_[target].backlog.bytes, bytes);
+  Deduct(targets_[target].backlog.messages, 1);
+}
+
+bool UploadRules::Drop(size_t target) {
+  if (!IsLive(target)) return false;
+  targets_[target].state = State::kDropped;
+  targets_[target].backlog = {};
+  return true;
+}
+
+void UploadRules::OnEnded(size_t target, bool succeeded) {
+  GRID_INVARIANT(targets_[target].state != State::kEnded && (finishing_ || !succeeded));
+  Drop(target);
+  targets_[target].state = State::kEnded;
+  ++ended_;
+  succeeded_ += succeeded;
+}
+
+bool UploadRules::IsStraggler(size_t target) const {
+  return targets_[target].allowance <= Duration(0) && IsFull(targets_[target]) && IsHeld();
+}
+
+bool UploadRules::lost() const {
+  size_t possible = succeeded_;
+  for (size_t i = 0; i < targets_.size(); ++i) possible += IsLive(i);
+  return possible < needed_;
+}
+
+bool UploadRules::AnyIsFull() const {
+  return std::any_of(targets_.begin(), targets_.end(),
+                     [this](const Target& target) { return IsFull(target); });
+}
+
+bool UploadRules::QuorumIsIdle() const {
+  size_t idle = 0;
+  for (size_t i = 0; i < targets_.size(); ++i) idle += IsLive(i) && backlog(i) == 0;
+  return idle >= needed_;
+}
+
+}  // namespace grid::internal

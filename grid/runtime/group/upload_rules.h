@@ -1,0 +1,115 @@
+// UploadRules: the rules of an upload to a quorum: when a write has room, what each target does next,
+// which target is a straggler, and whether the quorum is reached or lost.
+//
+//   open --- Finish, and its backlog is sent ---> closed ---> succeeded
+//     +------------------+--------------------------+--> dropped ---> failed
+//
+// Each target has an allowance. A write that waits for the target while a quorum is idle uses it up,
+// and other time refills it. A target without allowance is a straggler.
+//
+// The windows of the faster targets hide their work: once the slowest sets the pace, they take each
+// message at once, however little faster they are. So they count as busy for as long as a message took
+// before. In effect a target stays while it keeps half of the upload's earlier pace.
+//
+// A state machine without threads or a clock. Advance must precede each event.
+#ifndef GRID_GRID_RUNTIME_GROUP_UPLOAD_RULES_H_
+#define GRID_GRID_RUNTIME_GROUP_UPLOAD_RULES_H_
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "grid/base/clock.h"
+#include "handlers/stream_window.h"
+
+namespace grid::internal {
+
+class UploadRules {
+ public:
+  static constexpr Duration kAllowance = std::chrono::seconds(2);
+  // While IsHeld, Advance must be called this often.
+  static constexpr Duration kTick = std::chrono::milliseconds(100);
+
+  enum class Step { kNone, kWrite, kHalfClose };
+
+  // A tiny message counts as this many bytes of memory and of work.
+  static constexpr size_t kLeastBytes = 128;
+  struct Backlog {
+    size_t bytes = 0, messages = 0;
+  };
+
+  UploadRules(size_t targets, size_t needed, Backlog most, TimePoint now)
+      : needed_(needed), most_(most), targets_(targets), now_(now) {}
+  // The largest size of `window`, in bytes and in messages. `bytes` replaces the first, unless it is 0.
+  static Backlog BacklogFor(const StreamWindow& window, size_t bytes);
+
+  void Advance(TimePoint now);
+
+  // The program has a message. It counts as waiting until Append or Finish, also after its timeout,
+  // so that a writer with short timeouts gets past a straggler too.
+  void RequestWrite() { wants_write_ = true; }
+  bool HasRoom() const { return !lost() && !AnyIsFull(); }
+  // Adds a message to the backlog of each live target. `bytes` returns its size for a target.
+  void Append(absl::FunctionRef<size_t(size_t)> bytes);
+  void Finish();
+
+  // The caller must take the step. OnWritten follows a kWrite, which is for the oldest message.
+  Step TakeStep(size_t target);
+  void OnWritten(size_t target, size_t bytes);
+  // The target takes no further step. False if it was dropped before, or has ended.
+  bool Drop(size_t target);
+  // Once for each target.
+  void OnEnded(size_t target, bool succeeded);
+
+  // Whether a write waits for some targets although a quorum has sent its whole backlog.
+  bool IsHeld() const { return wants_write_ && AnyIsFull() && QuorumIsIdle(); }
+  bool IsStraggler(size_t target) const;
+  bool IsLive(size_t target) const { return targets_[target].state <= State::kClosed; }
+  // In bytes of memory.
+  size_t backlog(size_t target) const {
+    return std::max(targets_[target].backlog.bytes,
+                    kLeastBytes * targets_[target].backlog.messages);
+  }
+  size_t largest(size_t target) const { return targets_[target].largest; }
+  bool finishing() const { return finishing_; }
+  bool reached() const { return succeeded_ >= needed_; }
+  bool lost() const;
+  bool all_ended() const { return ended_ == targets_.size(); }
+
+ private:
+  enum class State { kOpen, kClosed, kDropped, kEnded };
+  struct Target {
+    State state = State::kOpen;
+    bool writing = false;
+    Backlog backlog;     // including the message that is being written
+    size_t largest = 0;  // of its messages
+    Duration allowance = kAllowance;
+  };
+
+  // Another target may be ahead by its whole window and one message, without being faster.
+  bool IsFull(const Target& target) const {
+    return target.backlog.messages > most_.messages ||
+           target.backlog.bytes - std::min(target.backlog.bytes, target.largest) >= most_.bytes;
+  }
+  bool AnyIsFull() const;
+  bool QuorumIsIdle() const;
+
+  const size_t needed_;
+  const Backlog most_;
+  std::vector<Target> targets_;
+  size_t succeeded_ = 0, ended_ = 0;
+  bool wants_write_ = false, finishing_ = false;
+  TimePoint now_;
+
+  // The pace of the upload while no target holds it up.
+  Duration since_append_{0}, free_time_{0};
+  size_t free_bytes_ = 0;
+  size_t throttled_bytes_ = 0;  // must pass without a hold before the pace is measured again
+  TimePoint busy_until_ = {};   // of the quorum, at that pace
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_GROUP_UPLOAD_RULES_H_

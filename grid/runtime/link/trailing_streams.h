@@ -1,0 +1,55 @@
+// TrailingStreams: the streams of one manager that go on after their uploads have reached a quorum.
+// It bounds their number and bytes for each route, which is a peer and a subroute, by choosing the
+// oldest to cancel.
+//
+// A healthy replica may be the last one in a burst of uploads. So the bounds are wide at first, and
+// narrow while a route completes none of its streams. Thread-safe.
+#ifndef GRID_GRID_RUNTIME_LINK_TRAILING_STREAMS_H_
+#define GRID_GRID_RUNTIME_LINK_TRAILING_STREAMS_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/functional/any_invocable.h"
+#include "grid/base/clock.h"
+#include "grid/options.h"
+
+namespace grid::internal {
+
+class TrailingStreams {
+ public:
+  using Cancel = absl::AnyInvocable<void()>;
+
+  explicit TrailingStreams(const Limits& limits) : limits_(limits) {}
+
+  // Returns the stream's number. Appends the functions of the streams that must be cancelled to `due`.
+  uint64_t Add(const std::string& route, size_t bytes, Cancel cancel, TimePoint now,
+               std::vector<Cancel>& due);
+  // For each stream of an upload. `number` is 0 if it was not added.
+  void OnEnded(const std::string& route, uint64_t number, bool succeeded, TimePoint now);
+
+ private:
+  struct Trailing {
+    size_t bytes;
+    Cancel cancel;
+  };
+  struct Route {
+    TimePoint progress;  // its last success, or its first stream
+    size_t bytes = 0;
+    std::map<uint64_t, Trailing> streams = {};
+  };
+
+  const Limits& limits_;
+  std::mutex mutex_;
+  uint64_t added_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::map<std::string, Route> routes_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_RUNTIME_LINK_TRAILING_STREAMS_H_
