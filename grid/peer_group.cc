@@ -16,6 +16,7 @@
 #include "grid/runtime/group/peer_set.h"
 #include "grid/runtime/group/quorum_upload.h"
 #include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/link/stream_end.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/routed_request.h"
 #include "handlers/delivery.h"
@@ -86,21 +87,48 @@ absl::Status ResolveQuorumTargets(const internal::GroupRoute& group,
   return status.ok() ? status : NotSent(status);
 }
 
-// Waits for all peers at once, until the first takes calls or the last has failed. A draining peer
-// suffices once no first dial is in flight.
-class FirstConnection final : public std::enable_shared_from_this<FirstConnection> {
+// Reports a stream of AnyPeer to its group.
+class GroupStream final : public StreamObserver {
  public:
-  FirstConnection(const internal::ManagerContext& context, std::chrono::milliseconds timeout)
+  GroupStream(const std::shared_ptr<internal::PeerSet>& set, ChosenPeer to, HandlerId handler)
+      : set_(set), to_(std::move(to)), handler_(handler) {}
+
+  void OnFirstMessage() override {
+    if (const auto set = set_.lock()) set->OnStreamMessage(to_);
+  }
+  void OnEnded(const absl::Status& status, bool drains) override {
+    if (const auto set = set_.lock())
+      set->OnStreamEnded(to_, handler_, drains ? absl::CancelledError() : status);
+  }
+
+ private:
+  const std::weak_ptr<internal::PeerSet> set_;
+  const ChosenPeer to_;
+  const HandlerId handler_;
+};
+
+// Waits for all peers at once, until enough of them take calls or too many have failed. A draining peer
+// counts once no first dial is in flight.
+class EnoughConnections final : public std::enable_shared_from_this<EnoughConnections> {
+ public:
+  EnoughConnections(const internal::ManagerContext& context, size_t needed,
+                    std::chrono::milliseconds timeout)
       : home_{context.loops, 0},
+        needed_(needed),
         deadline_(internal::DeadlineAfter(context.clock->Now(), timeout)) {}
 
   void Start(const std::vector<ChosenPeer>& peers, WriteHandler completion) {
     OnCancellation(completion.cancellation_slot(),
-                   internal::IfAlive(this, &FirstConnection::Cancel));
+                   internal::IfAlive(this, &EnoughConnections::Cancel));
     std::lock_guard lock(mutex_);
     completion_ = std::move(completion);
-    waiting_ = untried_ = peers.size();
+    possible_ = untried_ = peers.size();
+    if (needed_ == 0) return End(absl::OkStatus());
     if (peers.empty()) return End(internal::EmptyGroupError());
+    if (peers.size() < needed_) {
+      return End(absl::UnavailableError(
+          absl::StrCat(needed_, " connected peers are needed, but the group has ", peers.size())));
+    }
     for (const ChosenPeer& to : peers) Wait(to.peer, /*first_dial=*/true);
   }
 
@@ -115,14 +143,22 @@ class FirstConnection final : public std::enable_shared_from_this<FirstConnectio
   }
   void OnWaited(const std::shared_ptr<internal::Peer>& peer, const absl::Status& status,
                 bool first_dial) {
-    const bool suffices = status.ok() && !peer->drains();
     std::lock_guard lock(mutex_);
+    if (!completion_) return;
     untried_ -= first_dial;
-    connected_ = connected_ || status.ok();
-    if (suffices || (connected_ && untried_ == 0)) return End(absl::OkStatus());
-    if (status.ok() || !completion_) return;
+    // Wait again for a peer that has disconnected while the others were awaited.
+    std::erase_if(connected_, [this](const std::shared_ptr<internal::Peer>& earlier) {
+      if (needed_ == 1 || earlier->state() == ConnectionState::kConnected) return false;
+      Wait(earlier, /*first_dial=*/false);
+      return true;
+    });
+    if (status.ok()) connected_.push_back(peer);
+    size_t counted = 0;
+    for (const auto& one : connected_) counted += untried_ == 0 || !one->drains();
+    if (counted >= needed_) return End(absl::OkStatus());
+    if (status.ok()) return;
     if (first_dial) return Wait(peer, /*first_dial=*/false);
-    if (--waiting_ == 0) End(internal::GroupError(status, *peer));
+    if (--possible_ < needed_) End(internal::GroupError(status, *peer));
   }
   void Cancel() {
     std::lock_guard lock(mutex_);
@@ -136,11 +172,12 @@ class FirstConnection final : public std::enable_shared_from_this<FirstConnectio
   }
 
   const LoopRef home_;
+  const size_t needed_;
   const TimePoint deadline_;
   std::mutex mutex_;  // guards all below
   WriteHandler completion_;
-  size_t waiting_ = 0, untried_ = 0;
-  bool connected_ = false;
+  size_t possible_ = 0, untried_ = 0;
+  internal::PeerList connected_;
   std::deque<asio::cancellation_signal> signals_;
 };
 
@@ -203,17 +240,20 @@ absl::StatusOr<Stream> AnyPeer::OpenStream(HandlerId handler, BytesView initial,
   internal::PeerList absent;
   absl::Status refusal = NotSent(internal::EmptyGroupError());
   std::vector<std::shared_ptr<internal::GroupEndpoint>> tried;
-  while (const ChosenPeer to = to_.set->Pick(to_.subroute.get(), routing_, tried, to_.view.get())) {
+  while (const ChosenPeer to =
+             to_.set->Pick(to_.subroute.get(), routing_, tried, to_.view.get(), &handler)) {
     tried.push_back(to.endpoint);
-    // How a stream ends says little about its peer, so it is no probe.
-    to_.set->Release(to);
     if (!to.peer->TakesCalls()) {
       absent.push_back(to.peer);
-      continue;
+    } else if (absl::StatusOr<Stream> stream = call.OpenStream(*to.peer, initial, options);
+               stream.ok()) {
+      std::shared_ptr<StreamEnd> end = StreamEnd::Take(*std::move(stream));
+      end->Observe(std::make_shared<GroupStream>(to_.set, to, handler));
+      return Stream(std::move(end));
+    } else {
+      refusal = stream.status();
     }
-    absl::StatusOr<Stream> stream = call.OpenStream(*to.peer, initial, options);
-    if (stream.ok()) return stream;
-    refusal = stream.status();
+    to_.set->OnStreamEnded(to, handler, absl::CancelledError());
   }
   if (absent.empty()) return refusal;
   const std::shared_ptr<internal::Peer> first = absent.front();
@@ -274,9 +314,17 @@ absl::Status PeerGroup::CheckMayBlock(internal::QuorumRequests& requests,
   return may.ok() ? may : NotSent(may);
 }
 
-void PeerGroup::StartWaitConnected(std::chrono::milliseconds timeout,
+absl::Status PeerGroup::WaitConnectedBlocking(size_t peers,
+                                              std::chrono::milliseconds timeout) const {
+  if (absl::Status may = to_.set->core()->context().loops->CheckMayBlock(); !may.ok()) return may;
+  return BlockingCall<absl::Status>([&](auto completion) {
+    StartWaitConnected(peers, timeout, WriteHandler(std::move(completion)));
+  });
+}
+
+void PeerGroup::StartWaitConnected(size_t peers, std::chrono::milliseconds timeout,
                                    WriteHandler completion) const {
-  std::make_shared<FirstConnection>(to_.set->core()->context(), timeout)
+  std::make_shared<EnoughConnections>(to_.set->core()->context(), peers, timeout)
       ->Start(to_.set->All(nullptr, to_.view.get()), std::move(completion));
 }
 

@@ -116,7 +116,8 @@ struct QuorumOptions {
 //
 // Calls try a peer last while it is not connected, and while it fails far more often than the
 // others on their subroute (grid/docs/groups.md). With Routing::Hash its keys go to their second
-// choice meanwhile.
+// choice meanwhile. Streams also try it last while their own kind fails there, except with
+// Routing::Hash and LocalFirst. For a stream, LeastOutstanding adds the handler's open streams to the calls.
 class AnyPeer final : public Requester, public Streamer {
  public:
   // The same, but an error of the handler also leads to the next peer, as "not found" at one
@@ -229,9 +230,17 @@ class PeerGroup {
   // first dials of the others have ended.
   template <typename Token = asio::use_awaitable_t<>>
   auto WaitConnected(std::chrono::milliseconds timeout, Token&& token = Token()) const {
-    return internal::Initiate<Token, absl::Status>(token, &PeerGroup::StartWaitConnected, *this,
-                                                   timeout);
+    return WaitConnected(size_t{1}, timeout, std::forward<Token>(token));
   }
+  // The same for a number of the peers, of which our own node may be one. It awaits only the peers that
+  // the group has now, and fails at once with kUnavailable if those are too few.
+  template <typename Token = asio::use_awaitable_t<>>
+  auto WaitConnected(size_t peers, std::chrono::milliseconds timeout,
+                     Token&& token = Token()) const {
+    return internal::Initiate<Token, absl::Status>(token, &PeerGroup::StartWaitConnected, *this,
+                                                   peers, timeout);
+  }
+  absl::Status WaitConnectedBlocking(size_t peers, std::chrono::milliseconds timeout) const;
 
   // The same group, whose calls go to a subroute. Parts are joined with "/".
   PeerGroup Subroute(std::string_view path) const;
@@ -499,7 +508,8 @@ class PeerGroup {
   // An error is also the result of each peer or target.
   absl::Status CheckMayBlock(internal::QuorumRequests& requests,
                              const internal::RawResultCallback& on_result) const;
-  void StartWaitConnected(std::chrono::milliseconds timeout, WriteHandler completion) const;
+  void StartWaitConnected(size_t peers, std::chrono::milliseconds timeout,
+                          WriteHandler completion) const;
   std::shared_ptr<internal::FanOut> StartAll(HandlerId handler, PayloadRef payload,
                                              const absl::Status& encoded,
                                              const RequestOptions& options) const;

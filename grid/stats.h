@@ -81,7 +81,7 @@ struct HandlerStats {
 struct PeerGroupStats {
   uint64_t hedges = 0;            // second attempts that began beside the first
   uint64_t hedges_prevented = 0;  // by the budget
-  uint64_t skipped = 0;           // times that calls began to avoid a peer
+  uint64_t skipped = 0;           // times that calls, or streams, began to avoid a peer
   uint64_t dropped = 0;           // targets that uploads have dropped because they were too slow
 };
 

@@ -1,6 +1,7 @@
 #include "grid/runtime/group/peer_set.h"
 
 #include <algorithm>
+#include <chrono>
 #include <cmath>
 
 #include "absl/strings/str_cat.h"
@@ -20,13 +21,22 @@ constexpr size_t kMostEndpoints = 65'536;
 // has not responded for this many times the usual time of a call.
 constexpr int kSilentFor = 10;
 
+// A stream that has not failed for this long has passed its probe.
+constexpr std::chrono::seconds kLongestStreamProbe{1};
+
+void EndStreamProbe(GroupEndpoint& endpoint) {
+  endpoint.stream_probe = 0;
+  endpoint.stream_health.OnProbeEnded();
+}
+
 // How often the best of the other peers may fail; 1 if none takes calls. If some requests fail at
 // every peer, the lowest rate is low by chance. So each rate gets a margin for its uncertainty.
-double OthersFailureRate(const GroupSubroute& subroute, const GroupEndpoint& endpoint) {
+double OthersFailureRate(const GroupSubroute& subroute, const GroupEndpoint& endpoint,
+                         PeerHealth GroupEndpoint::*record) {
   constexpr double kStandardErrors = 1.5;
   const auto for_others = [&](auto visit) {
     for (const auto& other : subroute.endpoints) {
-      if (other.get() != &endpoint && !other->member->disconnected) visit(other->health);
+      if (other.get() != &endpoint && !other->member->disconnected) visit((*other).*record);
     }
   };
   double failures = 0, calls = 0, lowest = 1;
@@ -38,7 +48,7 @@ double OthersFailureRate(const GroupSubroute& subroute, const GroupEndpoint& end
     calls += health.samples();
   });
   // The rates lag behind a fault that has just reached all peers.
-  if (all_fail_now && !endpoint.health.avoided()) return 1;
+  if (all_fail_now && !(endpoint.*record).avoided()) return 1;
   const double pooled = failures / std::max(calls, 1.0);
   for_others([&](const PeerHealth& health) {
     const double error = std::sqrt(pooled * (1 - pooled) / std::max(health.samples(), 1u));
@@ -238,8 +248,51 @@ void PeerSet::UpdateRotation(GroupSubroute& subroute, bool with_probes) {
   if (changed) subroute.rotation.Assign(subroute.endpoints);
 }
 
+// Null if each untried peer is avoided.
+std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
+    GroupSubroute& subroute, const Rotation<GroupEndpoint>::Endpoints& among, Routing::Mode mode,
+    uint64_t start, Tried tried, HandlerId handler) {
+  const PeerHealth::Position at = {core_->context().clock->Now(), subroute.turn};
+  std::vector<const std::shared_ptr<GroupEndpoint>*> usable;
+  usable.reserve(among.size());
+  for (const auto& endpoint : among) {
+    if (endpoint->stream_probe != 0 &&
+        at.now - endpoint->stream_probe_began >= kLongestStreamProbe) {
+      EndStreamProbe(*endpoint);
+      LearnFromStream(subroute, *endpoint, /*failed=*/false);
+    }
+    const PeerHealth& health = endpoint->stream_health;
+    const bool avoided = health.avoided() && !(tried.empty() && health.ProbeIsDue(at));
+    if (!endpoint->left && !avoided && !Rotation<GroupEndpoint>::Among(tried, endpoint))
+      usable.push_back(&endpoint);
+  }
+  if (usable.empty()) return nullptr;
+  if (mode == Routing::Mode::kRandom) start = RandomOf(seed_ + ++random_streams_ * kRandomStep);
+  std::rotate(usable.begin(), usable.begin() + static_cast<ptrdiff_t>(start % usable.size()),
+              usable.end());
+  if (mode != Routing::Mode::kLeastOutstanding) return *usable.front();
+  const auto load = [&](const std::shared_ptr<GroupEndpoint>* endpoint) {
+    const GroupMember& member = *(*endpoint)->member;
+    const auto open = member.open_streams.find(handler.value());
+    return member.outstanding + (open != member.open_streams.end() ? open->second : 0);
+  };
+  return **std::min_element(usable.begin(), usable.end(),
+                            [&](const auto* a, const auto* b) { return load(a) < load(b); });
+}
+
+void PeerSet::BeginStream(ChosenPeer& to, HandlerId handler, bool may_probe) {
+  GroupEndpoint& endpoint = *to.endpoint;
+  ++to.member().open_streams[handler.value()];
+  to.period = endpoint.stream_health.period();
+  const TimePoint now = core_->context().clock->Now();
+  if (!may_probe || !endpoint.stream_health.ProbeIsDue({now, to.subroute->turn})) return;
+  endpoint.stream_health.OnProbeStarted();
+  endpoint.stream_probe = to.stream_probe = to.subroute->turn;
+  endpoint.stream_probe_began = now;
+}
+
 ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried tried,
-                         const GroupView* view) {
+                         const GroupView* view, const HandlerId* stream) {
   std::lock_guard lock(mutex_);
   const std::shared_ptr<GroupSubroute>& subroute = SubrouteOf(path);
   if (subroute->any_left) UpdateRotation(*subroute, tried.empty());
@@ -249,7 +302,15 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
   // first choice.
   Rotation<GroupEndpoint>::Cursor cursor{.turn = tried.empty() ? subroute->turn++
                                                                : RandomOf(++later_attempts_)};
-  const auto pick = [&] {
+  const bool by_streams = stream != nullptr && routing.mode() != Routing::Mode::kHash &&
+                          routing.mode() != Routing::Mode::kLocalFirst;
+  const auto pick = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (by_streams) {
+      const uint64_t start = view != nullptr && tried.empty() ? 0 : *cursor.turn;
+      auto best = PickForStream(*subroute, view != nullptr ? in_view : subroute->endpoints,
+                                routing.mode(), start, tried, *stream);
+      if (best != nullptr) return best;
+    }
     if (view == nullptr) return subroute->rotation.Pick(routing, cursor, tried);
     Rotation<GroupEndpoint> rotation(seed_ + *cursor.turn * kRandomStep);
     rotation.Assign(in_view);
@@ -273,17 +334,45 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
   if (endpoint == nullptr) return {};
   if (tried.empty()) endpoint->last_turn = subroute->turn;
   ChosenPeer chosen = Choose(subroute, std::move(endpoint));
-  chosen.probe = chosen.endpoint->health.avoided() && !chosen.endpoint->left;
+  if (stream != nullptr) BeginStream(chosen, *stream, /*may_probe=*/by_streams && tried.empty());
+  chosen.probe = stream == nullptr && chosen.endpoint->health.avoided() && !chosen.endpoint->left;
   if (chosen.probe) chosen.endpoint->health.OnProbeStarted();
   return chosen;
 }
 
 // --- Learning ---
 
-void PeerSet::Release(const ChosenPeer& to) {
-  if (!to.probe) return;
+void PeerSet::OnStreamMessage(const ChosenPeer& to) {
+  if (to.stream_probe == 0) return;
   std::lock_guard lock(mutex_);
-  if (to.period == to.endpoint->health.period()) to.endpoint->health.OnProbeEnded();
+  if (to.stream_probe != to.endpoint->stream_probe) return;
+  EndStreamProbe(*to.endpoint);
+  LearnFromStream(*to.subroute, *to.endpoint, /*failed=*/false);
+}
+
+void PeerSet::OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome) {
+  const bool responded = outcome.ok() || DeliveryOf(outcome) == Delivery::kExecuted;
+  const bool failed = !outcome.ok() && IsPeerFailure(outcome);
+  // A cancellation, a drain or a lost connection says nothing about the subroute.
+  const bool counts = failed ? to.peer->TakesCalls() && !to.peer->drains() : responded;
+  std::lock_guard lock(mutex_);
+  const auto open = to.member().open_streams.find(handler.value());
+  if (--open->second == 0) to.member().open_streams.erase(open);
+  if (to.period != to.endpoint->stream_health.period()) return;
+  if (to.stream_probe == to.endpoint->stream_probe) EndStreamProbe(*to.endpoint);
+  if (counts) LearnFromStream(*to.subroute, *to.endpoint, failed);
+}
+
+void PeerSet::LearnFromStream(const GroupSubroute& subroute, GroupEndpoint& endpoint, bool failed) {
+  PeerHealth& health = endpoint.stream_health;
+  const bool was_avoided = health.avoided();
+  const double others = failed || was_avoided
+                            ? OthersFailureRate(subroute, endpoint, &GroupEndpoint::stream_health)
+                            : 0;
+  health.OnOutcome({failed, Duration::max(), others},
+                   {core_->context().clock->Now(), subroute.turn});
+  if (!health.avoided()) EndStreamProbe(endpoint);
+  stats_.skipped += !was_avoided && health.avoided();
 }
 
 void PeerSet::Report(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome,
@@ -321,8 +410,9 @@ void PeerSet::Report(const ChosenPeer& to, HandlerId handler, const absl::Status
   if (disconnected || hopeless || (!responded && !failed)) return;
   const bool was_avoided = health.avoided();
   if (!failed && !was_avoided) return health.OnOutcome({false, timeout, 0}, {});
-  health.OnOutcome({failed, timeout, OthersFailureRate(*to.subroute, *to.endpoint)},
-                   {now, to.subroute->turn});
+  health.OnOutcome(
+      {failed, timeout, OthersFailureRate(*to.subroute, *to.endpoint, &GroupEndpoint::health)},
+      {now, to.subroute->turn});
   if (was_avoided || !health.avoided()) return;
   ++stats_.skipped;
   to.subroute->any_left = true;

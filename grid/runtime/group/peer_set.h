@@ -2,7 +2,9 @@
 //
 // Calls avoid a peer on all subroutes while it is not connected, and on one subroute while its
 // PeerHealth there says so. An avoided peer is still tried after all others have failed.
-// Thread-safe.
+//
+// Streams have a PeerHealth of their own, so that they never change where calls go. They avoid a peer by
+// either record. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_GROUP_PEER_SET_H_
 #define GRID_GRID_RUNTIME_GROUP_PEER_SET_H_
 
@@ -46,8 +48,9 @@ struct GroupMember {
   const bool here;
   std::atomic<uint32_t> outstanding{0};
   // The rest is guarded by the mutex of the set.
-  std::shared_ptr<Peer> peer;  // null until it is needed
-  bool disconnected = false;   // or stalled; a call has found it so
+  std::shared_ptr<Peer> peer;                            // null until it is needed
+  bool disconnected = false;                             // or stalled; a call has found it so
+  absl::flat_hash_map<uint16_t, uint32_t> open_streams;  // by handler
 };
 
 // Tracks whether a peer has stopped responding to calls that other peers serve.
@@ -77,7 +80,9 @@ struct GroupEndpoint {
   const std::atomic<uint32_t>& outstanding;
   bool left = false;
   uint64_t last_turn = 0;  // of its subroute, when it last got a first attempt
-  PeerHealth health;
+  PeerHealth health, stream_health;
+  uint64_t stream_probe = 0;  // the turn of the stream that probes it; 0: none
+  TimePoint stream_probe_began;
   PeerSilence silence;  // of all handlers together
   // For each handler that has lost to a hedge here. Reads from a disk may hang while its page cache
   // still accepts writes, so only a response of the same handler ends this silence.
@@ -106,6 +111,7 @@ struct ChosenPeer {
   std::shared_ptr<Peer> peer = {};
   uint32_t period = 0;  // of its health
   bool probe = false;
+  uint64_t stream_probe = 0;  // as in GroupEndpoint
 };
 
 enum class HedgeGrant { kNone, kRefused, kGranted };
@@ -136,14 +142,16 @@ class PeerSet {
   // Here and in Pick, `path` is the subroute, or null. A null `view` stands for all peers.
   // For a host of the view that is not in the set, All returns a peer whose calls fail.
   std::vector<ChosenPeer> All(const std::string* path, const GroupView* view);
-  // Only the first attempt of a call can be a probe. Report or Release must follow.
+  // Only the first attempt of a call can be a probe. Report must follow, or OnStreamEnded if the
+  // choice is for a stream of the handler `stream`.
   ChosenPeer Pick(const std::string* path, const Routing& routing, Tried tried,
-                  const GroupView* view = nullptr);
+                  const GroupView* view = nullptr, const HandlerId* stream = nullptr);
   // `overtaken_in`: a hedge was quicker, and took this long.
   void Report(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome, TimePoint begun,
               Duration timeout, std::optional<Duration> overtaken_in = std::nullopt);
-  // For an attempt whose outcome will not be known.
-  void Release(const ChosenPeer& to);
+  void OnStreamMessage(const ChosenPeer& to);
+  // kCancelled if the outcome is not known.
+  void OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome);
 
   // Counts a call that may be hedged, and returns after how long; nothing with a single peer.
   std::optional<HedgeDelay::Choice> ChooseHedgeDelay(HandlerId handler, double percentile,
@@ -170,6 +178,15 @@ class PeerSet {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void UpdateRotation(GroupSubroute& subroute, bool with_probes)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::shared_ptr<GroupEndpoint> PickForStream(GroupSubroute& subroute,
+                                               const Rotation<GroupEndpoint>::Endpoints& among,
+                                               Routing::Mode mode, uint64_t start, Tried tried,
+                                               HandlerId handler)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void BeginStream(ChosenPeer& to, HandlerId handler, bool may_probe)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void LearnFromStream(const GroupSubroute& subroute, GroupEndpoint& endpoint, bool failed)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::shared_ptr<ManagerCore> core_;
   RetryBudget hedge_budget_;
@@ -185,6 +202,7 @@ class PeerSet {
   uint64_t subroutes_made_ ABSL_GUARDED_BY(mutex_) = 0;
   std::map<HandlerId, HedgeDelay> hedge_delays_ ABSL_GUARDED_BY(mutex_);
   uint64_t later_attempts_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint64_t random_streams_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t hedgeable_ ABSL_GUARDED_BY(mutex_) = 0;  // calls
   PeerGroupStats stats_ ABSL_GUARDED_BY(mutex_);
 

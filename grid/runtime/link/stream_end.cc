@@ -91,6 +91,17 @@ void StreamEnd::BeginCall(HandlerId handler, const ParentCall& parent) {
   if (parent) parent_.Start(parent.Get().cancellation, internal::IfAlive(this, &StreamEnd::Cancel));
 }
 
+void StreamEnd::Observe(std::shared_ptr<StreamObserver> observer) {
+  std::unique_lock lock(mutex_);
+  const std::optional<absl::Status> end = end_;
+  const bool has_message = inbox_.unread() > 0;
+  if (!end.has_value()) observer_ = observer;
+  reports_message_.store(!has_message, std::memory_order_relaxed);
+  lock.unlock();
+  if (has_message) observer->OnFirstMessage();
+  if (end.has_value()) observer->OnEnded(*end, draining());
+}
+
 void StreamEnd::Open(const std::shared_ptr<Link>& link, const OutgoingStream& out) {
   {
     std::lock_guard lock(mutex_);
@@ -300,14 +311,16 @@ void StreamEnd::End(const absl::Status& status) {
   report_.Send(status);
   StreamReader reader;
   std::optional<StreamInbox::Taken> taken;
+  std::shared_ptr<StreamObserver> observer;
   {
     std::lock_guard lock(mutex_);
     SetEnd(status);
+    observer.swap(observer_);
     reader = inbox_.TakeReader();
-    if (!reader) return;
-    taken = inbox_.Take();
+    if (reader) taken = inbox_.Take();
   }
-  Later(nullptr, reader.With(std::move(taken->result)));
+  if (observer != nullptr) observer->OnEnded(status, draining());
+  if (taken.has_value()) Later(nullptr, reader.With(std::move(taken->result)));
 }
 
 void StreamEnd::Release() {

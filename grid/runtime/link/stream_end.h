@@ -56,6 +56,15 @@ struct OutgoingStream {
   KeptCallMeta meta;
 };
 
+// Learns how a stream fares, whether or not the program reads it. Called on any thread, without locks.
+class StreamObserver {
+ public:
+  virtual ~StreamObserver() = default;
+  virtual void OnFirstMessage() = 0;
+  // Once. `drains`: the serving host has begun to drain.
+  virtual void OnEnded(const absl::Status& status, bool drains) = 0;
+};
+
 class StreamEnd final : public StreamBackend,
                         public StreamSink,
                         public std::enable_shared_from_this<StreamEnd> {
@@ -71,6 +80,8 @@ class StreamEnd final : public StreamBackend,
   static std::shared_ptr<StreamEnd> Take(Stream stream) {
     return std::static_pointer_cast<StreamEnd>(std::exchange(stream.backend_, nullptr));
   }
+  // Caller's end, at most once. It also reports what has happened already. Any thread.
+  void Observe(std::shared_ptr<StreamObserver> observer);
   // Caller's end: whether the session has got all messages and the half-close. Any thread.
   bool half_closed() const { return half_closed_.load(std::memory_order_acquire); }
 
@@ -173,6 +184,7 @@ class StreamEnd final : public StreamBackend,
   // stream_end_reads.cc
   void StartRead(StreamReader reader);
   void Arrive(BytesView payload, bool last);
+  void ReportFirstMessage();
   void GiveCredits();
   // Handler's end, after a failure. `before`: the unread pieces at the last check; 0 at the first.
   void DropUnreadIfHung(size_t before);
@@ -246,6 +258,7 @@ class StreamEnd final : public StreamBackend,
 
   std::atomic<bool> draining_{false};
   std::atomic<bool> half_closed_{false};
+  std::atomic<bool> reports_message_{false};  // to observer_
   // The program writes from another thread than the loop's. Until then the outbox is not used.
   std::atomic<bool> writes_ahead_{false};
   // Set with mutex_ held and cleared without, so that a write on the loop's thread locks once.
@@ -261,6 +274,7 @@ class StreamEnd final : public StreamBackend,
   std::optional<BlockedWrite> write_before_open_ ABSL_GUARDED_BY(mutex_);  // precedes before_open_
   std::vector<Action> before_open_ ABSL_GUARDED_BY(mutex_);
   std::vector<absl::AnyInvocable<void()>> on_drain_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<StreamObserver> observer_ ABSL_GUARDED_BY(mutex_);  // until the end
   StreamInbox inbox_ ABSL_GUARDED_BY(mutex_);
   StreamOutbox outbox_ ABSL_GUARDED_BY(mutex_);
   uint64_t write_number_ ABSL_GUARDED_BY(mutex_) = 0;  // tells writes apart, for cancellation

@@ -146,7 +146,16 @@ void StreamEnd::DropUnreadIfHung(size_t before) {
 
 // --- The session's side ---
 
+void StreamEnd::ReportFirstMessage() {
+  std::unique_lock lock(mutex_);
+  reports_message_.store(false, std::memory_order_relaxed);
+  const std::shared_ptr<StreamObserver> observer = observer_;
+  lock.unlock();
+  if (observer != nullptr) observer->OnFirstMessage();
+}
+
 void StreamEnd::Arrive(BytesView payload, bool last) {
+  if (reports_message_.load(std::memory_order_relaxed)) ReportFirstMessage();
   StreamReader reader;
   Link* link;
   Buffer bytes;

@@ -304,7 +304,6 @@ TEST_F(PeerGroupTest, ManySubroutesEvictTheHealthyOnesFirst) {
   peers.Assign(Names({0, 1, 2}));
   const auto use = [&](const std::string& path, bool avoids_a_peer) {
     const internal::ChosenPeer chosen = peers.Pick(&path, Routing::RoundRobin(), {});
-    peers.Release(chosen);
     chosen.subroute->any_left = avoids_a_peer;
     return std::weak_ptr<internal::GroupSubroute>(chosen.subroute);
   };

@@ -1,0 +1,181 @@
+// Where the streams of a group go, and the wait for its peers. Node 0 reads from nodes 0 to 2.
+#include <gmock/gmock.h>
+
+#include <array>
+#include <deque>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "grid/peer_group.h"
+#include "tests/scenario/scenario.h"
+
+namespace grid::group_streams_test {
+
+using ::testing::Each;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+using Download = StreamHandler<NoPayload, NoPayload, int>;
+constexpr Download kDownload{HandlerId{142}}, kWatch{HandlerId{143}};
+constexpr SingleHandler<NoPayload, NoPayload> kStat{HandlerId{144}};
+using Shares = std::array<int, 3>;
+
+class GroupStreamsTest : public ScenarioTest {
+ protected:
+  struct Replica {
+    absl::Status streams_end = {}, calls_end = {};
+    bool keeps = false, sends = false;
+  };
+
+  void SetUp() override {
+    MakeAndStart({.nodes = 3, .setup = [this](int node, Manager& manager) {
+                    const auto serve = [this, node](Download::HandlerStream stream,
+                                                    RequestContext&) {
+                      ++served_[node];
+                      if (replicas_[node].sends) stream.Write(1, [](const absl::Status&) {});
+                      if (!replicas_[node].keeps) return stream.Finish(replicas_[node].streams_end);
+                      kept_.push_back(std::move(stream));
+                    };
+                    const auto stat = [this, node](NoPayload) {
+                      ++served_[node];
+                      return replicas_[node].calls_end;
+                    };
+                    ASSERT_TRUE(kDownload.Register(manager, serve).ok());
+                    ASSERT_TRUE(kWatch.Register(manager, serve).ok());
+                    ASSERT_TRUE(kStat.Register(manager, stat, {.run_on = RunOn::kIoThread}).ok());
+                  }});
+    group_ = PeerGroup::Of(cluster().manager(0), {Name(0), Name(1), Name(2)}).value();
+  }
+  void TearDown() override {
+    open_.clear();
+    kept_.clear();
+    ScenarioTest::TearDown();
+  }
+  const std::string& Name(int node) { return cluster().name(node); }
+
+  // The streams stay open at the caller, which never reads them.
+  Shares Streams(const AnyPeer& to, int count, Duration apart = milliseconds(10),
+                 const Download& handler = kDownload) {
+    served_ = {};
+    for (int i = 0; i < count; ++i) {
+      open_.push_back(handler.Open(to).value());
+      cluster().RunFor(apart);
+    }
+    return served_;
+  }
+  Shares Calls(const AnyPeer& to, int count) {
+    served_ = {};
+    for (int i = 0; i < count; ++i) {
+      kStat.Call(to, {}, {}, [](const absl::StatusOr<NoPayload>&) {});
+      cluster().RunFor(milliseconds(5));
+    }
+    return served_;
+  }
+  void MakeStreamsAvoid(int node) {
+    replicas_[node].streams_end = absl::DataLossError("bad sector");
+    ASSERT_EQ(Streams(group_->Any(), 15)[node], 3);
+    replicas_[node].streams_end = absl::OkStatus();
+  }
+
+  std::array<Replica, 3> replicas_;
+  Shares served_ = {};
+  std::deque<Download::HandlerStream> kept_;
+  std::deque<Download::CallerStream> open_;
+  std::optional<PeerGroup> group_;
+};
+
+TEST_F(GroupStreamsTest, AvoidAFailingPeerUntilItRecovers_WhileCallsDoNot) {
+  replicas_[1].streams_end = absl::DataLossError("bad sector");
+  for (const Routing& routing :
+       {Routing::RoundRobin(), Routing::Random(), Routing::LeastOutstanding()}) {
+    const Shares shares = Streams(group_->Any(routing), 90);
+    EXPECT_LE(shares[1], 6);
+    EXPECT_NEAR(shares[0], shares[2], 25);
+  }
+  EXPECT_LE(Streams(group_->View({Name(1), Name(2)})->Any(), 20)[1], 1);
+  EXPECT_THAT(Calls(group_->Any(), 30), Each(10));
+  replicas_[1].streams_end = absl::OkStatus();
+  Streams(group_->Any(), 60, milliseconds(200));
+  EXPECT_THAT(Streams(group_->Any(), 30), Each(10));
+}
+
+TEST_F(GroupStreamsTest, AvoidAPeerThatCallsAvoid) {
+  replicas_[2].calls_end = absl::InternalError("broken");
+  ASSERT_EQ(Calls(group_->Any(), 12)[2], 3);
+  EXPECT_THAT(Streams(group_->Any(), 10), ElementsAre(5, 5, 0));
+}
+
+TEST_F(GroupStreamsTest, HashAndLocalFirstIgnoreFailedStreams) {
+  MakeStreamsAvoid(0);
+  replicas_[0].streams_end = absl::DataLossError("bad sector");
+  std::string key;
+  while (group_->Owners(key, 1)[0] != Name(0)) key += 'k';
+  EXPECT_EQ(Streams(group_->Any(Routing::Hash(key)), 10)[0], 10);
+  EXPECT_EQ(Streams(group_->Any(Routing::LocalFirst()), 10)[0], 10);
+}
+
+TEST_F(GroupStreamsTest, ProbeEndsAtItsFirstMessage) {
+  MakeStreamsAvoid(1);
+  replicas_[1] = {.keeps = true, .sends = true};
+  Streams(group_->Any(), 50);
+  EXPECT_THAT(Streams(group_->Any(), 30), Each(10));
+}
+
+TEST_F(GroupStreamsTest, SilentProbeEndsAfterASecond) {
+  MakeStreamsAvoid(1);
+  replicas_[1].keeps = true;
+  EXPECT_EQ(Streams(group_->Any(), 100)[1], 1);
+  Streams(group_->Any(), 40, milliseconds(100));
+  EXPECT_THAT(Streams(group_->Any(), 30), Each(10));
+}
+
+TEST_F(GroupStreamsTest, OtherErrorsCancellationsAndDrainsAreNoFailures) {
+  replicas_[0].streams_end = absl::NotFoundError("no such object");
+  replicas_[1].keeps = replicas_[2].keeps = true;
+  Streams(group_->Any(), 30);
+  open_.clear();
+  EXPECT_THAT(Streams(group_->Any(), 30), Each(10));
+  cluster().manager(2).Drain(seconds(10), [] {});
+  cluster().RunFor(milliseconds(10));
+  for (Download::HandlerStream& stream : kept_)
+    stream.Finish(stream.raw().draining() ? absl::UnavailableError("draining") : absl::OkStatus());
+  cluster().RunFor(seconds(1));
+  EXPECT_EQ(group_->Stats().skipped, 0u);
+}
+
+TEST_F(GroupStreamsTest, LeastOutstandingCountsOpenStreamsOnlyForTheirHandler) {
+  const AnyPeer least = group_->Any(Routing::LeastOutstanding());
+  replicas_[2].keeps = true;
+  EXPECT_EQ(Streams(least, 30, milliseconds(10), kWatch)[2], 1);
+  replicas_[2].keeps = false;
+  EXPECT_THAT(Streams(least, 30), Each(10));
+  EXPECT_THAT(Calls(least, 30), Each(10));
+  open_.clear();
+  cluster().RunFor(milliseconds(10));
+  EXPECT_THAT(Streams(least, 30, milliseconds(10), kWatch), Each(10));
+}
+
+TEST_F(GroupStreamsTest, WaitConnectedAwaitsANumberOfPeersAtOnce) {
+  cluster().Kill(2);
+  cluster().RunFor(milliseconds(10));
+  testing::Probe<absl::Status> two, three, four, expired;
+  group_->WaitConnected(2, minutes(1), two.Handler());
+  group_->WaitConnected(3, minutes(1), three.Handler());
+  group_->WaitConnected(3, seconds(1), expired.Handler());
+  group_->WaitConnected(4, minutes(1), four.Handler());
+  cluster().RunFor(seconds(2));
+  EXPECT_EQ(two.value(), absl::OkStatus());
+  EXPECT_TRUE(absl::IsDeadlineExceeded(expired.value()));
+  EXPECT_THAT(expired.value().message(), HasSubstr(Name(2)));
+  EXPECT_THAT(four.value().message(), HasSubstr("the group has 3"));
+  cluster().Kill(1);
+  ASSERT_TRUE(cluster().Start(2).ok());
+  cluster().RunFor(seconds(10));
+  EXPECT_FALSE(three.done());
+  ASSERT_TRUE(cluster().Start(1).ok());
+  cluster().RunFor(seconds(10));
+  EXPECT_EQ(three.value(), absl::OkStatus());
+}
+
+}  // namespace grid::group_streams_test
