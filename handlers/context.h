@@ -141,6 +141,8 @@ class RequestContext {
   void set_received(TimePoint at) { received_ = at; }
   void set_priority(Priority priority) { priority_ = priority; }
   void set_attachment(const Attachment* attachment) { attachment_ = attachment; }
+  // For the runtime: whether this is its context of a stream.
+  bool of_stream() const { return of_stream_; }
   // For the library: the microseconds that nested calls subtract from the deadline.
   uint16_t excess_us() const { return excess_us_; }
   void set_excess_us(uint16_t excess_us) { excess_us_ = excess_us; }
@@ -164,6 +166,9 @@ class RequestContext {
   // stores, such as those of the response.
   void FinishReturned();
 
+ protected:
+  void set_of_stream() { of_stream_ = true; }
+
  private:
   struct Watchers;
 
@@ -183,6 +188,7 @@ class RequestContext {
   std::chrono::nanoseconds queue_time_{0};
   uint16_t excess_us_ = 0;
   Priority priority_ = Priority::kDefault;
+  bool of_stream_ = false;
   std::atomic<bool> cancelled_{false};
   std::atomic<bool> draining_{false};
 

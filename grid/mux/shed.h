@@ -21,7 +21,7 @@ enum class Shed : uint8_t {
   kHandlerQueueLimit,  // HandlerLimits::max_queued
   kWorkerQueueLimit,   // Limits::max_worker_queue
   kBufferLimit,        // Limits::max_buffered_bytes, or the peer's share of it
-  kCancelledLimit,     // Limits::max_resets
+  kCancelledLimit,     // Limits::max_resets, or StreamWork
   kLinkBacklog,        // never counted; its name is a released label of the metrics
   // The caller gets kUnimplemented, safe to retry.
   kHandlerRemoved,

@@ -25,6 +25,7 @@
 #include "grid/runtime/link/link_table.h"
 #include "grid/runtime/link/orphans.h"
 #include "grid/runtime/link/trailing_streams.h"
+#include "grid/runtime/scheduler/stream_work.h"
 #include "handlers/handler_table.h"
 #include "handlers/internal/interceptor_chain.h"
 #include "serialization/control_payloads.h"
@@ -80,6 +81,7 @@ class ManagerContext {
   const std::shared_ptr<Alarms> alarms;  // they fire on the first loop, until the manager stops
   const std::shared_ptr<PoolTrimmer> trimmer;
   const std::unique_ptr<HandlerCalls> calls;  // null: calls are not counted by handler
+  StreamWork stream_work{options.limits.max_buffered_bytes};  // the workers' tasks refer to it
   const std::shared_ptr<WorkerPool> workers;
   // One for each loop; none if the I/O threads or the workers are the program's.
   std::vector<std::unique_ptr<Dispatcher>> dispatchers;

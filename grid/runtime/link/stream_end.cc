@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
 #include "grid/runtime/io/io_loop.h"
 #include "handlers/delivery.h"
@@ -265,6 +266,12 @@ void StreamEnd::OnEnd(const absl::Status& status) {
   // Handler's end: the mux stays until Finish.
   StreamMux* const mux = mux_;
   if (!is_handler()) mux_ = nullptr;
+  if (const std::shared_ptr<Link> link = status.ok() ? nullptr : CurrentLink()) {
+    WarnIfOverLimit(*link, status);
+    if (is_handler())
+      link->context().stream_work.Record(context_->work(), StreamWork::Event::kAbandoned,
+                                         link->Now());
+  }
   End(status);
   FailBlockedWrite();
   unsent_ = {};
@@ -275,6 +282,19 @@ void StreamEnd::OnEnd(const absl::Status& status) {
   if (!finish_after_write_.has_value()) return;
   const std::shared_ptr<Link> link = CurrentLink();
   if (link != nullptr) AfterWrite(&link->session(), mux);
+}
+
+// Only this end's limits on what it receives end a stream with such a status.
+void StreamEnd::WarnIfOverLimit(Link& link, const absl::Status& status) const {
+  if (!absl::IsResourceExhausted(status) || IsRemote(status)) return;
+  const std::string what = is_handler() ? entry_->Describe() : "a call";
+  if (!link.context().WarningIsDue(
+          absl::StrCat("stream limit ", is_handler() ? entry_->id.value() : 0)))
+    return;
+  link.context().Log(
+      LogLevel::kWarning,
+      absl::StrCat("a limit has ended a stream of ", what, " with ", link.caller().Describe(), ": ",
+                   status.message(), "; check whether its reader is stuck, or raise the limit"));
 }
 
 void StreamEnd::OnDrain(absl::AnyInvocable<void()> callback) {

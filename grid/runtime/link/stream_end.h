@@ -34,6 +34,7 @@
 #include "grid/runtime/link/link.h"
 #include "grid/runtime/link/stream_inbox.h"
 #include "grid/runtime/link/stream_outbox.h"
+#include "grid/runtime/scheduler/stream_work.h"
 #include "handlers/context.h"
 #include "handlers/internal/nested_call.h"
 #include "handlers/stream.h"
@@ -97,7 +98,8 @@ class StreamEnd final : public StreamBackend,
   // There is no link and will be none. Any thread.
   void Fail(const absl::Status& status);
 
-  // Loop thread: the handler's end. Starts the handler; null when there is no memory to run it.
+  // Loop thread: the handler's end. Starts the handler. Null when there is no memory to run it, or
+  // the stream has been rejected.
   static StreamSink* Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
                            const InboundStream& stream, const internal::OutcomeReport& report);
   // Loop thread: starts a handler that Serve has given to Link::Defer, and that needs no scheduler.
@@ -174,6 +176,8 @@ class StreamEnd final : public StreamBackend,
   internal::Alarms::Id After(std::chrono::milliseconds timeout, absl::AnyInvocable<void()> expire);
 
   // stream_end_handler.cc
+  static bool RejectIfStuck(Link& link, const HandlerEntry& entry, StreamMux* mux,
+                            const internal::OutcomeReport& report);
   void StartOnLoop(Link& link);
   static asio::awaitable<void> RunCoroutine(std::shared_ptr<StreamEnd> end);
   bool WithdrawHandler(const absl::Status& why);
@@ -190,6 +194,7 @@ class StreamEnd final : public StreamBackend,
   void DropUnreadIfHung(size_t before);
   // The program may keep a message that it has read for as long as it likes.
   PieceResult HandedOver(PieceResult read) const;
+  void HandOver(const Buffer& message) const;
   PieceResult ReadBlocking(Timeout timeout);
   void EndRead(uint64_t number, const absl::Status& why);
 
@@ -224,6 +229,7 @@ class StreamEnd final : public StreamBackend,
   // caller neither holds up the drain nor loses the message.
   void RequestLastCredit(Session* session, StreamMux* mux);
   void FinishNow(Session* session, StreamMux* mux, const absl::Status& status);
+  void WarnIfOverLimit(Link& link, const absl::Status& status) const;
   void SetEnd(const absl::Status& status) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void End(const absl::Status& status);
   void Release();
@@ -244,7 +250,7 @@ class StreamEnd final : public StreamBackend,
   bool of_library_ = false;  // the messages that it has read are still buffered
   Buffer initial_;
   KeptCallMeta meta_;
-  std::optional<RequestContext> context_;
+  std::optional<StreamContext> context_;
 
   // Loop thread only.
   StreamMux* mux_ = nullptr;  // null before Open, and when the session is done with it

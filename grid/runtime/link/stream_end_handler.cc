@@ -62,8 +62,27 @@ class StreamEnd::HandlerTask final : public WorkerTask {
   std::optional<internal::Alarms::Id> alarm_;
 };
 
+bool StreamEnd::RejectIfStuck(Link& link, const HandlerEntry& entry, StreamMux* mux,
+                              const internal::OutcomeReport& report) {
+  internal::ManagerContext& manager = link.context();
+  if (!manager.stream_work.AnyIsAbandoned() ||
+      !manager.stream_work.IsStuck(entry, manager.workers->threads_per_route(), link.Now())) {
+    return false;
+  }
+  const absl::Status error = link.CountShed(Shed::kCancelledLimit, entry);
+  report.Send(error);
+  link.session().Reject(mux, error);
+  if (manager.WarningIsDue(absl::StrCat("stream work ", entry.id.value()))) {
+    manager.Log(LogLevel::kWarning,
+                absl::StrCat("new streams are rejected: ", error.message(),
+                             "; check the disk, lock or service that they wait for"));
+  }
+  return true;
+}
+
 StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& entry,
                              const InboundStream& stream, const internal::OutcomeReport& report) {
+  if (RejectIfStuck(*link, entry, stream.mux, report)) return nullptr;
   const Priority priority = stream.mux->priority;
   const auto admitted =
       link->session().AdmitBytes(&entry, Overdraft::kRefused, 0, stream.initial.size());
@@ -83,6 +102,7 @@ StreamSink* StreamEnd::Serve(std::shared_ptr<Link> link, const HandlerEntry& ent
   end->of_library_ = internal::reserved::Contains(entry.id);
   end->context_.emplace(link->caller(), entry.id, entry.subroute, stream.deadline, &link->pool(),
                         &link->context().server_interceptors);
+  end->context_->BeginStream(end->entry_);
   end->context_->set_meta(end->meta_.view());
   end->context_->set_received(link->Now());
   end->context_->set_excess_us(stream.excess_us);

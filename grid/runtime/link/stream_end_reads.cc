@@ -110,8 +110,16 @@ PieceResult StreamEnd::ReadBlocking(Timeout timeout) {
 }
 
 PieceResult StreamEnd::HandedOver(PieceResult read) const {
-  if (!of_library_ && read.ok() && read->has_value()) internal::HandOver((*read)->bytes);
+  if (read.ok() && read->has_value()) HandOver((*read)->bytes);
   return read;
+}
+
+void StreamEnd::HandOver(const Buffer& message) const {
+  if (of_library_) return;
+  internal::HandOver(message);
+  if (!is_handler()) return;
+  context_->work().last_message.store(message.size() + PayloadRef(message).attached_bytes(),
+                                      std::memory_order_relaxed);
 }
 
 // The reader of the first message notifies the session. Until that happens, others only add to it.
@@ -187,7 +195,7 @@ void StreamEnd::Arrive(BytesView payload, bool last) {
   }
   const size_t size = payload.size() + PayloadRef(bytes).attached_bytes();
   link->session().Consumed(mux_, last ? 1 : 0, size, link->Now());
-  if (!of_library_) internal::HandOver(bytes);
+  HandOver(bytes);
   reader.Complete(&link->loop().io(), std::optional<Piece>({std::move(bytes), last}));
 }
 

@@ -240,6 +240,11 @@ absl::Status WorkerPool::ErrorFor(Shed why, const HandlerEntry& entry) const {
       return absl::ResourceExhaustedError(absl::StrCat("overloaded: the queue of ",
                                                        entry.Describe(), " is full: max_queued is ",
                                                        entry.limits.max_queued));
+    case Shed::kCancelledLimit:
+      return absl::ResourceExhaustedError(absl::StrCat(
+          "overloaded: ", entry.Describe(),
+          " finishes none of its RunOnWorker functions, and too many of them belong to "
+          "streams that have ended"));
     case Shed::kWorkerQueueLimit:
       return absl::ResourceExhaustedError(
           absl::StrCat("overloaded: too many calls wait for a worker: max_worker_queue is ",
@@ -596,6 +601,11 @@ size_t WorkerPool::waiting() const {
 size_t WorkerPool::threads() const {
   std::lock_guard lock(mutex_);
   return workers_.size();
+}
+
+size_t WorkerPool::threads_per_route() const {
+  std::lock_guard lock(mutex_);
+  return scheduler_.threads_per_route();
 }
 
 uint64_t WorkerPool::exhausted() const {

@@ -1,0 +1,49 @@
+#include "grid/runtime/scheduler/stream_work.h"
+
+#include <chrono>
+#include <utility>
+
+#include "grid/base/invariant.h"
+
+namespace grid {
+
+void StreamWork::Record(Share& stream, Event event, TimePoint now) {
+  std::lock_guard lock(mutex_);
+  Route& route = routes_.try_emplace(stream.route.get(), Route{now}).first->second;
+  // Take the stream out of the totals, change it, and add it again.
+  internal::Deduct(route.unfinished, stream.unfinished);
+  internal::Deduct(route.abandoned_bytes, std::exchange(stream.counted_bytes, 0));
+  if (stream.abandoned) internal::Deduct(route.abandoned_waiting, stream.waiting);
+  const size_t before = stream.abandoned ? stream.unfinished : 0;
+
+  if (event == Event::kSubmitted) {
+    ++stream.unfinished;
+    ++stream.waiting;
+  }
+  if (event == Event::kStarted || event == Event::kRejected) internal::Deduct(stream.waiting, 1);
+  if (event == Event::kFinished || event == Event::kRejected)
+    internal::Deduct(stream.unfinished, 1);
+  if (event == Event::kFinished) route.progress = now;
+  if (event == Event::kAbandoned) stream.abandoned = true;
+
+  route.unfinished += stream.unfinished;
+  if (stream.abandoned) {
+    stream.counted_bytes = stream.unfinished > 0 ? stream.last_message.load() : 0;
+    route.abandoned_bytes += stream.counted_bytes;
+    route.abandoned_waiting += stream.waiting;
+    internal::Recount(abandoned_, before, stream.unfinished);
+  }
+  if (route.unfinished == 0) routes_.erase(stream.route.get());
+}
+
+bool StreamWork::IsStuck(const HandlerEntry& route, size_t threads, TimePoint now) const {
+  constexpr std::chrono::milliseconds kStuckAfter{1000}, kStuckWithManyBytesAfter{100};
+  std::lock_guard lock(mutex_);
+  const auto found = routes_.find(&route);
+  if (found == routes_.end()) return false;
+  const Route& work = found->second;
+  return (now - work.progress >= kStuckAfter && work.abandoned_waiting >= threads) ||
+         (now - work.progress >= kStuckWithManyBytesAfter && work.abandoned_bytes > most_bytes_);
+}
+
+}  // namespace grid

@@ -1,0 +1,91 @@
+#include "grid/runtime/scheduler/stream_work.h"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <deque>
+#include <memory>
+
+namespace grid::stream_work_test {
+
+using namespace std::chrono_literals;
+using enum StreamWork::Event;
+
+constexpr size_t kThreads = 4, kBudget = 1000;
+
+class StreamWorkTest : public ::testing::Test {
+ protected:
+  static HandlerTable::Shared NewRoute() {
+    return std::make_shared<HandlerEntry>(HandlerEntry{.function = StreamCoroutine()});
+  }
+  // Each stream has read a message, and submitted a function.
+  void Submit(size_t streams, size_t bytes, bool abandoned) {
+    for (size_t i = 0; i < streams; ++i) {
+      StreamWork::Share& stream = streams_.emplace_back();
+      stream.route = route_;
+      stream.last_message = bytes;
+      work_.Record(stream, kSubmitted, now_);
+      if (abandoned) work_.Record(stream, kAbandoned, now_);
+    }
+  }
+  void Run(StreamWork::Share& stream) {
+    work_.Record(stream, kStarted, now_);
+    work_.Record(stream, kFinished, now_);
+  }
+  bool IsStuckAfter(Duration time) {
+    now_ += time;
+    return work_.AnyIsAbandoned() && work_.IsStuck(*route_, kThreads, now_);
+  }
+
+  const HandlerTable::Shared route_ = NewRoute();
+  StreamWork work_{kBudget};
+  std::deque<StreamWork::Share> streams_;
+  TimePoint now_ = {};
+};
+
+TEST_F(StreamWorkTest, RouteIsStuckAfterASecondWithAsManyWaitingFunctionsAsThreads) {
+  Submit(kThreads, 0, /*abandoned=*/true);
+  EXPECT_FALSE(IsStuckAfter(999ms));
+  EXPECT_TRUE(IsStuckAfter(1ms));
+  EXPECT_FALSE(work_.IsStuck(*NewRoute(), kThreads, now_));
+  work_.Record(streams_[0], kStarted, now_);
+  EXPECT_FALSE(IsStuckAfter(1h));
+}
+
+TEST_F(StreamWorkTest, OpenStreamsDoNotCount) {
+  Submit(1, 0, /*abandoned=*/true);
+  Submit(100, kBudget, /*abandoned=*/false);
+  EXPECT_FALSE(IsStuckAfter(1h));
+}
+
+TEST_F(StreamWorkTest, MoreThanHalfOfTheBudgetShortensTheWait) {
+  Submit(2, kBudget / 4, /*abandoned=*/true);
+  EXPECT_FALSE(IsStuckAfter(1h));
+  Submit(2, 1, /*abandoned=*/true);
+  Run(streams_.back());
+  EXPECT_FALSE(IsStuckAfter(99ms));
+  EXPECT_TRUE(IsStuckAfter(1ms));
+}
+
+TEST_F(StreamWorkTest, FinishIsProgress_ButARejectionIsNot) {
+  Submit(1000, kBudget, /*abandoned=*/true);
+  for (size_t i = 0; i < 500; ++i) {
+    ASSERT_FALSE(IsStuckAfter(90ms));
+    Run(streams_[i]);
+  }
+  now_ += 90ms;
+  work_.Record(streams_.back(), kRejected, now_);
+  EXPECT_TRUE(IsStuckAfter(10ms));
+}
+
+TEST_F(StreamWorkTest, IdleTimeDoesNotCount_AndFunctionsAfterTheEndDo) {
+  Submit(1, kBudget, /*abandoned=*/true);
+  Run(streams_[0]);
+  EXPECT_FALSE(work_.AnyIsAbandoned());
+  now_ += 1h;
+  work_.Record(streams_[0], kSubmitted, now_);
+  EXPECT_FALSE(IsStuckAfter(99ms));
+  EXPECT_TRUE(IsStuckAfter(1ms));
+}
+
+}  // namespace grid::stream_work_test
