@@ -3,8 +3,12 @@
 
 #include <array>
 #include <optional>
+#include <string>
 
 #include "absl/strings/str_cat.h"
+#include "grid/manager.h"
+#include "handlers/single_handler.h"
+#include "handlers/stream_handler.h"
 #include "tests/live/outside_program.h"
 #include "tests/live/own_address.h"
 #include "tests/live/process.h"
@@ -16,6 +20,12 @@ namespace {
 
 using std::chrono::seconds;
 using ::testing::HasSubstr;
+
+struct StoredBlob {
+  std::string name, data;
+  int64_t version = 0;
+  MSGPACK_DEFINE_MAP(name, data, version);
+};
 
 class BlobStoreTest : public ::testing::Test {
  protected:
@@ -99,6 +109,47 @@ TEST_F(BlobStoreTest, WritesWithAMajority_AndRestoresAReplicaThatComesBack) {
   EXPECT_THAT(error, HasSubstr("no quorum"));
   EXPECT_THAT(error, HasSubstr(hosts_[1]));
   EXPECT_EQ(error.find(hosts_[1]), error.rfind(hosts_[1])) << error;
+}
+
+TEST_F(BlobStoreTest, StreamsALargeBlobPastAFrozenReplica) {
+  constexpr StreamHandler<std::string, std::string, int64_t> kBlobUpload{HandlerId{3}};
+  constexpr SingleHandler<std::string, StoredBlob> kReplicaRead{HandlerId{12}};
+  const std::string certs = folder_.File("certs/");
+  Manager client({.client = true,
+                  .tls = {.certificate_file = certs + "operator-admin.pem",
+                          .key_file = certs + "operator-admin.key",
+                          .ca_file = certs + "ca.pem"},
+                  .log = NullLog()});
+  ASSERT_EQ(client.Start(), absl::OkStatus());
+  const auto replica = [&](size_t i) { return client.Connection("https://" + hosts_[i]); };
+  for (const std::string& host : hosts_)
+    ASSERT_EQ(client.AddPeer("https://" + host), absl::OkStatus());
+  auto upload =
+      kBlobUpload.Open(replica(0), "large", {.timeout = seconds(120), .wait_for_ready = true})
+          .value();
+  // After the freeze there is more than the largest window and the backlog can take.
+  std::string data;
+  for (char fill = 'A'; fill < 'A' + 40; ++fill) {
+    if (fill == 'C') replicas_[2]->Signal(SIGSTOP);
+    const std::string chunk(1 << 20, fill);
+    ASSERT_EQ(upload.WriteBlocking(chunk), absl::OkStatus());
+    data += chunk;
+  }
+  upload.CloseSend();
+  const auto version = upload.ReadBlocking();
+  ASSERT_EQ(version.status(), absl::OkStatus());
+  EXPECT_TRUE(
+      replicas_[0]->WaitForStderr(hosts_[2] + " has failed a request that a quorum", kLimit))
+      << replicas_[0]->err();
+  replicas_[2]->Signal(SIGCONT);
+  for (size_t i = 0; i < 3; ++i) {
+    const StoredBlob blob =
+        kReplicaRead.CallBlocking(replica(i), "large", {.wait_for_ready = true}).value();
+    // The frozen replica has no part of it. It may have restored all of it after a new connection.
+    if (i == 2 && blob.version == 0) continue;
+    EXPECT_EQ(blob.version, *version);
+    EXPECT_TRUE(blob.data == data) << i;
+  }
 }
 
 TEST_F(BlobStoreTest, CurlHasTheRightsOfItsCertificate) {

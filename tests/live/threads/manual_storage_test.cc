@@ -1,4 +1,5 @@
-// The manual's listings of a striped upload, a foreign event loop and a quorum of shards.
+// The manual's listings of an upload, a download, a foreign event loop and a quorum of shards. Also a
+// striped upload over plain streams.
 #include <gtest/gtest.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -20,6 +21,8 @@
 #include "absl/functional/any_invocable.h"
 #include "grid/manager.h"
 #include "grid/peer_group.h"
+#include "grid/quorum_stream.h"
+#include "grid/run_on_worker.h"
 #include "grid/sleep.h"
 #include "grid/testing/cluster.h"
 #include "grid/with_timeout.h"
@@ -32,7 +35,6 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// [striped-upload]
 // The object's name opens the stream. A disk commits its file when the stream ends without an error.
 constexpr grid::StreamHandler<std::string, std::string, grid::NoPayload> kCreate{
     grid::HandlerId{1}};
@@ -65,7 +67,6 @@ asio::awaitable<absl::StatusOr<std::vector<size_t>>> Upload(std::vector<grid::Su
   if (committed.size() < quorum) co_return absl::UnavailableError("too few disks have committed");
   co_return committed;
 }
-// [striped-upload]
 
 // Uploads to three disks with a quorum of two, on the virtual clock.
 class ManualStripedUpload : public ::testing::Test {
@@ -129,6 +130,149 @@ TEST_F(ManualStripedUpload, CommitsNothingIfTooFewDisksAcceptData) {
   hung_disks_ = 2;
   EXPECT_TRUE(absl::IsUnavailable(UploadStripes(32).status()));
   EXPECT_TRUE(files_.empty());
+}
+
+// [quorum-upload]
+// The object's name opens the stream, and the handler's status is its result.
+constexpr grid::StreamHandler<std::string, std::string, grid::NoPayload> kStore{grid::HandlerId{4}};
+
+asio::awaitable<absl::Status> Replicate(grid::PeerGroup replicas, std::string name,
+                                        std::vector<std::string> chunks) {
+  auto upload = replicas.OpenQuorum(kStore, name, {.count = 2});
+  if (!upload.ok()) co_return upload.status();
+  for (const std::string& chunk : chunks) {
+    const absl::Status written = co_await upload->Write(chunk);
+    if (!written.ok()) co_return written;  // too few replicas are left
+  }
+  const auto acks = co_await upload->Finish();
+  co_return acks.status();
+}
+// [quorum-upload]
+
+// [quorum-stripes]
+// Each stripe has one shard for each disk. The upload may lose one disk.
+absl::Status WriteStripes(const grid::PeerGroup& servers,
+                          const std::vector<grid::PeerRequest<std::string>>& disks,
+                          const std::vector<std::vector<std::string>>& stripes) {
+  auto upload = servers.OpenQuorumEach(kStore, disks, {.count = disks.size() - 1});
+  if (!upload.ok()) return upload.status();
+  for (const std::vector<std::string>& shards : stripes) {
+    if (absl::Status written = upload->WriteBlocking(shards); !written.ok()) return written;
+  }
+  return upload->FinishBlocking().status();
+}
+// [quorum-stripes]
+
+struct TemporaryFile {
+  absl::Status Append(const std::string& chunk) {
+    bytes += chunk;
+    return absl::OkStatus();
+  }
+  absl::Status Commit() const {
+    *committed = bytes;
+    return absl::OkStatus();
+  }
+
+  std::string* committed;
+  std::string bytes = {};
+};
+
+// [replica-handler]
+asio::awaitable<absl::Status> Receive(grid::Manager& manager, TemporaryFile file,
+                                      decltype(kStore)::HandlerStream& stream,
+                                      grid::RequestContext& context) {
+  while (true) {
+    const auto chunk = co_await stream.Read();
+    if (!chunk.ok())
+      co_return chunk.status();  // the upload has failed, or has dropped this replica
+    const auto write = [&] { return chunk->has_value() ? file.Append(**chunk) : file.Commit(); };
+    const absl::Status written = co_await grid::RunOnWorker(manager, context, write);
+    if (!written.ok() || !chunk->has_value()) co_return written;
+  }
+}
+// [replica-handler]
+
+// [resumed-download]
+struct Position {
+  std::string name;
+  size_t offset = 0;
+  MSGPACK_DEFINE_MAP(name, offset);
+};
+constexpr grid::StreamHandler<Position, grid::NoPayload, std::string> kFetch{grid::HandlerId{5}};
+
+asio::awaitable<absl::StatusOr<std::string>> Download(grid::PeerGroup replicas, std::string name) {
+  std::string object;
+  for (std::vector<std::string> untried = replicas.Peers();;) {
+    std::string peer;
+    const grid::AnyPeer any = replicas.View(untried)->Any(grid::Routing::LeastOutstanding());
+    auto stream = kFetch.Open(any, {name, object.size()}, {.answered_by = &peer});
+    if (!stream.ok()) co_return stream.status();
+    absl::Status status;
+    while (status.ok()) {
+      const auto chunk = co_await grid::WithTimeout(2s, stream->Read());
+      if (chunk.ok() && !chunk->has_value()) co_return object;
+      if (chunk.ok()) object += **chunk;
+      status = chunk.status();
+    }
+    std::erase(untried, peer);
+    if (untried.empty()) co_return status;
+  }
+}
+// [resumed-download]
+
+// Three replicas on the virtual clock. Node 0 is also the caller.
+class ManualReplicas : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    ASSERT_TRUE(cluster_.StartAll());
+    for (int node = 0; node < 3; ++node) {
+      hosts_.push_back(cluster_.name(node));
+      const auto store = [this, node](const std::string&, auto& stream, RequestContext& context) {
+        return Receive(cluster_.manager(node), {&files_[node]}, stream, context);
+      };
+      ASSERT_TRUE(kStore.Register(cluster_.manager(node), store).ok());
+    }
+  }
+  PeerGroup Group() { return PeerGroup::Of(cluster_.manager(0), hosts_).value(); }
+  template <typename T>
+  T Await(asio::awaitable<T> operation) {
+    T result = absl::UnknownError("it has not ended");
+    const auto run = [&]() -> asio::awaitable<void> { result = co_await std::move(operation); };
+    EXPECT_TRUE(cluster_.Run(run(), 15s));
+    return result;
+  }
+
+  std::vector<std::string> hosts_, files_{3};
+  grid::testing::Cluster cluster_{{.nodes = 3}};
+};
+
+TEST_F(ManualReplicas, UploadsGoOnWithoutAFrozenReplica) {
+  cluster_.Stall(0, 2);
+  EXPECT_EQ(Await(Replicate(Group(), "object", {"one", "two"})), absl::OkStatus());
+  EXPECT_EQ(files_, (std::vector<std::string>{"onetwo", "onetwo", ""}));
+
+  const std::vector<PeerRequest<std::string>> disks = {{hosts_[0]}, {hosts_[1]}, {hosts_[2]}};
+  const auto write = [&] {
+    return WriteStripes(Group(), disks, {{"a", "b", "c"}, {"d", "e", "f"}});
+  };
+  EXPECT_EQ(Await(RunOnWorker(cluster_.manager(0), write)), absl::OkStatus());
+  EXPECT_EQ(files_, (std::vector<std::string>{"ad", "be", ""}));
+}
+
+TEST_F(ManualReplicas, DownloadResumesAfterAFailedAndAHungReplica) {
+  int attempts = 0;
+  const auto fetch = [&](const Position& at, decltype(kFetch)::HandlerStream& stream,
+                         RequestContext&) -> asio::awaitable<absl::Status> {
+    const int attempt = ++attempts;
+    const std::string rest = std::string("abcdef").substr(at.offset, 2);
+    const absl::Status sent = co_await stream.Write(rest);
+    if (attempt == 1) co_return absl::DataLossError("bad sector");
+    if (attempt == 2) co_return co_await grid::Sleep(1h);
+    co_return sent;
+  };
+  for (int node = 0; node < 3; ++node)
+    ASSERT_TRUE(kFetch.Register(cluster_.manager(node), fetch).ok());
+  EXPECT_EQ(Await(Download(Group(), "object")).value(), "abcdef");
 }
 
 // [foreign-loop]

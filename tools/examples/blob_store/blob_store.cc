@@ -8,6 +8,7 @@
 #include <mutex>
 
 #include "grid/http_calls.h"
+#include "grid/quorum_stream.h"
 #include "grid/run_on_worker.h"
 #include "grid/settings.h"
 #include "handlers/stream_handler.h"
@@ -23,9 +24,12 @@ struct Blob {
 
 constexpr grid::SingleHandler<Blob, int64_t> kPut{HandlerId{1}, "blob.put"};
 constexpr grid::SingleHandler<std::string, Blob> kGet{HandlerId{2}, "blob.get"};
+constexpr grid::StreamHandler<std::string, std::string, int64_t> kUpload{HandlerId{3},
+                                                                         "blob.upload"};
 constexpr grid::SingleHandler<Blob, NoPayload> kWrite{HandlerId{11}, "replica.write"};
 constexpr grid::SingleHandler<std::string, Blob> kRead{HandlerId{12}, "replica.read"};
 constexpr grid::StreamHandler<NoPayload, NoPayload, Blob> kScan{HandlerId{13}, "replica.scan"};
+constexpr grid::StreamHandler<Blob, std::string, NoPayload> kFill{HandlerId{14}, "replica.fill"};
 // [store-calls]
 
 // [store-data]
@@ -83,6 +87,35 @@ awaitable<absl::StatusOr<Blob>> Get(const grid::PeerGroup& replicas, const std::
 }
 // [store-get]
 
+// [store-upload]
+awaitable<absl::Status> Upload(const grid::PeerGroup& replicas, const std::string& name,
+                               decltype(kUpload)::HandlerStream& client, RequestContext& context) {
+  const Blob blob{name, "", std::chrono::system_clock::now().time_since_epoch().count()};
+  auto upload = replicas.OpenQuorum(kFill, blob, {}, {.parent = context});
+  if (!upload.ok()) co_return upload.status();
+  while (true) {
+    const auto chunk = co_await client.Read();
+    if (!chunk.ok()) co_return chunk.status();  // dropping the upload cancels it
+    if (!chunk->has_value()) break;
+    const absl::Status written = co_await upload->Write(**chunk);
+    if (!written.ok()) co_return written;
+  }
+  const auto stored = co_await upload->Finish();
+  if (!stored.ok()) co_return stored.status();
+  co_return co_await client.Write(blob.version);
+}
+
+awaitable<absl::Status> Fill(Store* store, Blob blob, decltype(kFill)::HandlerStream& stream,
+                             RequestContext&) {
+  const auto append = [&](const std::string& chunk) {
+    blob.data += chunk;
+    return absl::OkStatus();
+  };
+  const absl::Status complete = co_await stream.Results(append);
+  co_return complete.ok() ? store->Write(blob) : complete;  // never store a part
+}
+// [store-upload]
+
 // [store-snapshot]
 absl::Status Scan(Store* store, decltype(kScan)::HandlerStream& stream, RequestContext&) {
   for (const auto& entry : store->Snapshot()) {
@@ -118,6 +151,8 @@ int main(int argc, char** argv) {
   grid::Manager& manager = node.manager();
   absl::Status status = kPut.Register(manager, std::bind_front(Put, *replicas));
   status.Update(kGet.Register(manager, std::bind_front(Get, *replicas)));
+  status.Update(kUpload.Register(manager, std::bind_front(Upload, *replicas)));
+  status.Update(kFill.Register(manager, std::bind_front(Fill, &store)));
   status.Update(kWrite.Register(manager, [&](const Blob& blob) { return store.Write(blob); }));
   status.Update(kRead.Register(manager, [&](const std::string& name) { return store.Read(name); }));
   status.Update(kScan.Register(manager, std::bind_front(Scan, &store)));
