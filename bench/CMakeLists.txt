@@ -71,6 +71,8 @@ grid_precompile(bench_grid_overload program)
 # Tried by tools_bench_smoke, too.
 grid_program(bench_file SOURCES e2e/grid_file.cc LINK bench_common)
 grid_precompile(bench_file program)
+grid_program(bench_grid_uploads SOURCES e2e/grid_uploads.cc LINK bench_common)
+grid_precompile(bench_grid_uploads program)
 
 # The library in one process.
 grid_program(

@@ -130,6 +130,9 @@ def headline_cases() -> list[Case]:
 ASKS_IN_FLIGHT = (1, 256)
 SUBSCRIBERS = (1, 10, 100)
 REPLICA_READS = [loads.replica_reads(hedged, stalled) for hedged in (False, True) for stalled in (False, True)]
+LARGE_UPLOADS = {form: loads.upload(256 * MIB, form)
+                 for form in ("plain streams", "quorum", "quorum, one hangs", "quorum, one hangs halfway")}
+SMALL_UPLOADS = {form: loads.upload(100 * KIB, form) for form in ("plain streams", "quorum", "quorum, one hangs")}
 
 INFLIGHT = [1, 16, 64, 256, 1024]
 SIZES = [0, 32, 512, 4 * KIB, 64 * KIB, MIB]
@@ -164,7 +167,7 @@ def further_cases(echoes: list[tuple[int, int]], names: tuple[int, ...] = (1_000
         found += [loads.publish(peer, count) for peer in loads.TOPIC_PEERS]
     found += [loads.many_topics(system) for system in (TOPIC, *loads.TOPIC_PEERS)]
     found += [loads.ask(system, p) for p in ASKS_IN_FLIGHT for system in (ACTOR, CAF)]
-    found += [*REPLICA_READS, loads.dispatch(1), loads.dispatch(2)]
+    found += [*REPLICA_READS, *LARGE_UPLOADS.values(), *SMALL_UPLOADS.values(), loads.dispatch(1), loads.dispatch(2)]
     found += [loads.threads(1, 1), loads.threads(2, 4), loads.CIPHER, loads.IDLE_STREAMS, loads.IDLE_CONNECTIONS]
     return unique([*found, *overload_cases(), *beside_release([loads.node_echo(), loads.node_large_echo()])])
 

@@ -243,6 +243,18 @@ def replica_reads(hedged: bool, stalled: bool) -> Case:
                 timing=("300ms", "2s"))
 
 
+def upload(size: int, form: str) -> Case:
+    """One object after another to three servers that share a core, in messages of up to 1 MiB."""
+    messages = max(size // MIB, 1)
+    flags = {"plain streams": ("--plain",), "quorum": (), "quorum, one hangs": ("--hang-after", "0"),
+             "quorum, one hangs halfway": ("--hang-after", str(messages // 2))}[form]
+    run = ("--mode", "upload", "--size", str(min(size, MIB)), "--messages", str(messages), *flags)
+    # Only small uploads beside a hung server take the run's duration, to show whether memory levels off.
+    timing = None if "hangs" in form and messages == 1 else ("500ms", "2s")
+    return Case(f"upload {bytes_text(size)} to 3", f"grid {form}", "bench_grid_uploads", run, (), ports=3,
+                timing=timing)
+
+
 # The bottleneck of the overload benchmark (bench/common/overload.h). The disk has as many slots as
 # grid has workers by default, so that neither the threads nor the CPU limit a server.
 DISK_SLOTS, DISK_MS = 8, 5

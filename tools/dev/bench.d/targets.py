@@ -15,7 +15,8 @@ class Target:
     With `peak` in place of `against`, the ratio is to the highest of those cases. With neither, it
     is a budget: a bound on a count that does not depend on the speed of the machine.
 
-    With a `cipher`, `against` counts as if each end had also put all its payload through that.
+    With a `cipher`, `against` counts as if each end had also put all its payload through that. With a
+    `unit`, the bound is on the difference of the two in that unit, and not on their ratio.
     """
 
     what: str
@@ -26,10 +27,11 @@ class Target:
     at_least: bool = True
     cipher: Case | None = None
     peak: tuple[Case, ...] = ()
+    unit: float | None = None
 
     @property
     def is_ratio(self) -> bool:
-        return bool(self.against or self.peak)
+        return bool(self.against or self.peak) and self.unit is None
 
 
 NOISE = 0.1
@@ -53,6 +55,20 @@ HEADLINE = [
     *map(no_worse_than_release, cases.HEADLINE),
 ]
 
+
+def upload_targets() -> list[Target]:
+    large, small = cases.LARGE_UPLOADS, cases.SMALL_UPLOADS
+    plain, hung = large["plain streams"], small["quorum, one hangs"]
+    return [Target("time vs plain streams", large["quorum"], plain, "p50_us", 1.05, at_least=False),
+            # A further copy would show here.
+            Target("writer's CPU vs plain streams", large["quorum"], plain, "cpu_per_upload_us", 1 + NOISE,
+                   at_least=False),
+            *(Target("seconds more than plain streams", large[form], plain, "p50_us", 3, at_least=False, unit=1e6)
+              for form in large if "hangs" in form),
+            Target("p50 vs plain streams", hung, small["plain streams"], "p50_us", 1 + NOISE, at_least=False),
+            Target("writer's growth in the second half, MB", hung, None, "late_growth_mb", 16, at_least=False)]
+
+
 TLS_BOUNDS = {(256, 512): 0.47, (1024, 32): 0.8, (16, 64 * KIB): 0.31}
 FURTHER = [
     Target("rate vs one thread", loads.dispatch(2), loads.dispatch(1), "items_per_second", 1.5),
@@ -68,6 +84,7 @@ FURTHER = [
     # Failed calls count here. Otherwise a server that still rejects most calls would pass.
     Target("p99 of all calls vs no burst", loads.after_burst(GRID_OVERLOAD), overload(GRID_OVERLOAD, loads.OFFERED[0]),
            "p99_all_us", 2, at_least=False),
+    *upload_targets(),
     Target("bytes, both ends", loads.IDLE_STREAMS, None, "bytes_per_stream", 4 * KIB, at_least=False),
     # The dialling ends have a manager each, which is no part of a connection.
     Target("bytes, accepting end", loads.IDLE_CONNECTIONS, None, "bytes_per_accepting_end", 64 * KIB, at_least=False),
@@ -103,6 +120,9 @@ def bases(target: Target, run: Run) -> list[float | None]:
 
 def judge(target: Target, run: Run) -> Judged:
     values = run.values(target.case, target.key)
+    if target.unit is not None:
+        return Judged(target, spread([(value - base) / target.unit for value, base in zip(values, bases(target, run))
+                                      if value is not None and base is not None]))
     if not target.is_ratio:
         return Judged(target, spread(values))
     # A server that completes nothing has no peak, and must still miss its target.
