@@ -3,6 +3,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <boost/asio/as_tuple.hpp>
@@ -116,9 +117,11 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
         post_(std::move(post)),
         on_part_(std::move(on_part)),
         done_(std::move(done)),
+        deadline_(clock_->Now() + post_.limit),
         connector_(io, *clock_, SocketOptions()),
         timer_(io, *clock_, [this] { OnTimeout(); }) {
-    timer_.Set(clock_->Now() + post_.limit);
+    timer_.Set(limits_connect() ? std::min(deadline_, clock_->Now() + post_.connect_limit)
+                                : deadline_);
   }
 
   void Start() {
@@ -142,6 +145,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
   }
 
  private:
+  bool limits_connect() const { return post_.connect_limit.count() != 0; }
   static std::string Chunk(std::string_view data) {
     return absl::StrCat(absl::Hex(data.size()), "\r\n", Piece(data), "\r\n");
   }
@@ -163,7 +167,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
   asio::awaitable<absl::StatusOr<int>> Talk() {
     absl::StatusOr<HostUrl> url = ParseHostUrl(post_.origin);
     if (!url.ok()) co_return url.status();
-    channel_ = idle_->Take(post_.origin, clock_->Now());
+    if (!limits_connect()) channel_ = idle_->Take(post_.origin, clock_->Now());
     if (channel_ != nullptr) {
       absl::StatusOr<int> code = co_await Ask(*url);
       // Closed by the server in the very moment.
@@ -175,6 +179,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
         co_await connector_.Connect(url->destination(), url->port);
     if (!socket.ok()) co_return socket.status();
     if (done_ == nullptr) co_return absl::CancelledError("cancelled");
+    if (limits_connect()) timer_.Set(deadline_);
     TlsContext tls;
     if (url->tls) {
       absl::StatusOr<TlsContext> ours = certificates_->ForDialling();
@@ -271,6 +276,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
   HttpPost post_;
   absl::AnyInvocable<void(std::string_view)> on_part_;
   absl::AnyInvocable<void(absl::StatusOr<int>)> done_;  // null once called, or given up
+  const TimePoint deadline_;
   TcpConnector connector_;
   LoopTimer timer_;
   std::unique_ptr<Channel> channel_;

@@ -198,7 +198,7 @@ TEST(EtcdSecurityTest, WrongPasswordIsAClearError_AndTheRightOneWorks) {
   IoStrand::Of(io).DriveByThisThread();
   auto http = MakeHttpClient(io, RealClock(), {});
   ASSERT_TRUE(http.ok());
-  internal::EtcdGateway gateway(RealClock(), {.endpoints = {etcd.url()}}, *std::move(http));
+  internal::EtcdGateway gateway(io, RealClock(), {.endpoints = {etcd.url()}}, *std::move(http));
   const auto ask = [&](const char* target, boost::json::object body) {
     std::optional<absl::Status> answered;
     gateway.Ask(target, std::move(body), seconds(10),

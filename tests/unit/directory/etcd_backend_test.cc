@@ -27,7 +27,7 @@ class EtcdBackendTest : public ::testing::Test {
     http_ = http.get();
     backend_ = std::make_unique<EtcdBackend>(
         io_,
-        std::make_shared<EtcdGateway>(clock_, EtcdOptions{.endpoints = {"http://a:1"}},
+        std::make_shared<EtcdGateway>(io_, clock_, EtcdOptions{.endpoints = {"http://a:1"}},
                                       std::move(http)),
         "p/", seconds(6), seconds(1));
   }

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "grid/loop/io_strand.h"
 #include "grid/testing/virtual_clock.h"
 #include "tests/unit/directory/fake_http.h"
 
@@ -22,10 +23,11 @@ using ::testing::HasSubstr;
 class EtcdGatewayTest : public ::testing::Test {
  protected:
   explicit EtcdGatewayTest(std::string user = "root") {
+    IoStrand::Of(io_).DriveByThisThread();
     auto http = std::make_unique<FakeHttp>();
     http_ = http.get();
     gateway_ = std::make_unique<EtcdGateway>(
-        std::make_shared<testing::VirtualClock>(),
+        io_, clock_,
         EtcdOptions{.endpoints = {"http://a:1", "http://b:1"}, .user = user, .password = "p"},
         std::move(http));
   }
@@ -50,6 +52,19 @@ class EtcdGatewayTest : public ::testing::Test {
     return targets;
   }
 
+  void Begin(Duration limit) {
+    gateway_->Ask("/v3/kv/range", {}, limit,
+                  [this](const auto& answer) { results_.push_back(answer.status().code()); });
+  }
+  // Responds to one request, by its position in `asked`. Not to be mixed with Ask.
+  void RespondTo(size_t request, const Said& said) {
+    std::exchange(http_->waiting.at(request), nullptr)(said);
+  }
+  void Wait(Duration time) { testing::RunFor(io_, *clock_, time); }
+
+  boost::asio::io_context io_;
+  const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
+  std::vector<absl::StatusCode> results_;
   FakeHttp* http_ = nullptr;
   std::unique_ptr<EtcdGateway> gateway_;
 };
@@ -73,8 +88,8 @@ TEST_F(EtcdGatewayTest, ATokenThatIsOver_IsReplaced_HoweverThatIsSaid) {
     auto http = std::make_unique<FakeHttp>();
     http_ = http.get();
     gateway_ = std::make_unique<EtcdGateway>(
-        std::make_shared<testing::VirtualClock>(),
-        EtcdOptions{.endpoints = {"http://a:1"}, .user = "root", .password = "p"}, std::move(http));
+        io_, clock_, EtcdOptions{.endpoints = {"http://a:1"}, .user = "root", .password = "p"},
+        std::move(http));
   }
 }
 
@@ -93,10 +108,45 @@ TEST_F(EtcdGatewayTest, RequestsShareALogin_AlsoIfOneIsRejectedAfterIt) {
   EXPECT_TRUE(absl::IsUnavailable(Ask({over, kToken, over}))) << "a retry may help";
 }
 
-TEST_F(EtcdGatewayTest, AShortRequest_DoesNotWaitForALongLogin) {
-  for (const int limit : {5, 5, 1}) gateway_->Ask(kRange, {}, seconds(limit), [](const auto&) {});
-  EXPECT_THAT(Targets(), ElementsAre(kLogin, kLogin));
-  EXPECT_EQ(http_->asked.back().limit, seconds(1));
+TEST_F(EtcdGatewayTest, ASlowLoginOutlastsItsRequests_AndServesLaterOnes) {
+  for (const char* origin : {"http://a:1", "http://b:1", "http://a:1", "http://b:1"}) {
+    EXPECT_EQ(gateway_->options().endpoints[gateway_->endpoint()], origin);
+    Begin(seconds(2));
+    Wait(seconds(2));
+  }
+  EXPECT_EQ(results_, std::vector(4, absl::StatusCode::kDeadlineExceeded));
+  ASSERT_THAT(Targets(), ElementsAre(kLogin, kLogin));
+  EXPECT_EQ(http_->asked[0].limit, seconds(30));
+  EXPECT_EQ(http_->asked[0].connect_limit, seconds(2));
+  RespondTo(0, kToken);
+  Begin(seconds(2));
+  EXPECT_THAT(Targets(), ElementsAre(kLogin, kLogin, kRange));
+  EXPECT_EQ(http_->asked.back().authorization, "t");
+}
+
+TEST_F(EtcdGatewayTest, RequestsThatAwaitALoginKeepTheirDeadlines_AndTakeAnyEndpointsToken) {
+  Begin(seconds(5));
+  Begin(seconds(1));
+  Wait(seconds(1));
+  EXPECT_THAT(results_, ElementsAre(absl::StatusCode::kDeadlineExceeded));
+  Begin(seconds(9));
+  RespondTo(1, kToken);
+  ASSERT_THAT(Targets(), ElementsAre(kLogin, kLogin, kRange, kRange));
+  EXPECT_EQ(http_->asked[2].limit, seconds(4));
+  EXPECT_EQ(http_->asked[3].limit, seconds(9));
+}
+
+TEST_F(EtcdGatewayTest, AFailedLoginFailsOnlyItsOwnRequests_AndATimeoutLengthensTheNext) {
+  const Said away{503, R"({"error":"etcdserver: request timed out","code":14})"};
+  Begin(seconds(60));
+  gateway_->LeaveEndpoint(0);
+  Begin(seconds(60));
+  Wait(seconds(30));
+  RespondTo(1, away);
+  EXPECT_THAT(results_, ElementsAre(absl::StatusCode::kUnavailable));
+  RespondTo(0, away);
+  Begin(seconds(2));
+  EXPECT_GT(http_->asked.at(2).limit, seconds(30));
 }
 
 TEST_F(EtcdGatewayTest, WithoutUsersItGoesOnWithoutAToken) {
@@ -175,8 +225,8 @@ TEST_F(EtcdGatewayTest, AnOversizedEventEndsTheWatch) {
   auto http = std::make_unique<FakeHttp>();
   http_ = http.get();
   gateway_ = std::make_unique<EtcdGateway>(
-      std::make_shared<testing::VirtualClock>(),
-      EtcdOptions{.endpoints = {"http://a:1"}, .max_answer_bytes = 13}, std::move(http));
+      io_, clock_, EtcdOptions{.endpoints = {"http://a:1"}, .max_answer_bytes = 13},
+      std::move(http));
   int events = 0;
   std::vector<absl::StatusCode> ends;
   const auto stream = gateway_->Open(

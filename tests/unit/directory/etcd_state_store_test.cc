@@ -37,7 +37,7 @@ class EtcdStateStoreTest : public ::testing::Test {
     options.endpoints.resize(count);
     auto http = std::make_unique<FakeHttp>();
     http_ = http.get();
-    gateway_ = std::make_shared<EtcdGateway>(clock_, std::move(options), std::move(http));
+    gateway_ = std::make_shared<EtcdGateway>(io_, clock_, std::move(options), std::move(http));
     store_ = MakeStateStoreOn(gateway_, io_, 100'000);
   }
 

@@ -2,6 +2,7 @@
 
 #include <boost/json/serialize.hpp>
 
+#include <algorithm>
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
@@ -121,13 +122,15 @@ absl::StatusOr<std::shared_ptr<EtcdGateway>> EtcdGateway::Make(EtcdOptions etcd,
                                             {{"TlsOptions", "EtcdOptions"},
                                              {"key_passphrase", "EtcdOptions::key_passphrase"}}));
   }
-  return std::make_shared<EtcdGateway>(std::move(clock), std::move(etcd), *std::move(http),
+  return std::make_shared<EtcdGateway>(io, std::move(clock), std::move(etcd), *std::move(http),
                                        GuardedLog(log));
 }
 
-EtcdGateway::EtcdGateway(std::shared_ptr<Clock> clock, EtcdOptions options,
-                         std::unique_ptr<HttpClient> http, std::shared_ptr<LogSink> log)
-    : clock_(std::move(clock)),
+EtcdGateway::EtcdGateway(boost::asio::io_context& io, std::shared_ptr<Clock> clock,
+                         EtcdOptions options, std::unique_ptr<HttpClient> http,
+                         std::shared_ptr<LogSink> log)
+    : io_(io),
+      clock_(std::move(clock)),
       options_(std::move(options)),
       http_(std::move(http)),
       log_(std::move(log)) {}
@@ -156,15 +159,11 @@ void EtcdGateway::OnWatchStart(bool duplex, bool started) {
       "is in between, turn off its buffering of responses (nginx: proxy_buffering off)");
 }
 
-void EtcdGateway::Send(std::string target, const json::object& body, bool authorize, Duration limit,
-                       Done done) {
+void EtcdGateway::Send(HttpPost post, const json::object& body, Done done) {
   const uint64_t number = ++last_exchange_;
   const auto answer = std::make_shared<std::string>();
-  HttpPost post{.origin = options_.endpoints[endpoint_],
-                .target = std::move(target),
-                .body = json::serialize(body),
-                .authorization = authorize ? token_ : std::string(),
-                .limit = limit};
+  post.origin = options_.endpoints[endpoint_];
+  post.body = json::serialize(body);
   post.idempotent = Idempotent(post.target);
   exchanges_[number] = http_->Post(
       std::move(post),
@@ -198,24 +197,41 @@ void EtcdGateway::Send(std::string target, const json::object& body, bool author
       });
 }
 
-void EtcdGateway::Login(Duration limit, absl::AnyInvocable<void(absl::Status)> done) {
+// A login costs etcd a bcrypt, which it finishes even if the caller has gone. Repeating a slow one
+// would keep a busy etcd from ever catching up, so only the connection has a short limit.
+void EtcdGateway::Login(Duration connect_limit) {
   const std::string password =
       options_.current_password != nullptr ? options_.current_password() : options_.password;
-  Send("/v3/auth/authenticate", {{"name", options_.user}, {"password", password}}, false, limit,
-       [this, done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
-         const absl::Status& why = answer.status();
-         users_off_ = absl::StrContains(why.message(), "authentication is not enabled");
-         if (users_off_) return done(absl::OkStatus());
-         if (!answer.ok()) {
-           const bool refused = absl::IsInvalidArgument(why) || absl::IsFailedPrecondition(why) ||
-                                absl::IsPermissionDenied(why);
-           return done(refused ? absl::UnauthenticatedError(
-                                     absl::StrCat("user \"", options_.user, "\": ", why.message()))
-                               : why);
+  Send({.target = "/v3/auth/authenticate", .limit = login_limit_, .connect_limit = connect_limit},
+       {{"name", options_.user}, {"password", password}},
+       [this, endpoint = endpoint_,
+        deadline = Now() + login_limit_](const absl::StatusOr<json::object>& answer) {
+         logins_.erase(endpoint);
+         if (answer.ok()) {
+           login_limit_ = kFirstLoginLimit;
+         } else if (Now() >= deadline) {
+           login_limit_ = std::min<Duration>(2 * login_limit_, kLongestLoginLimit);
          }
-         token_ = JsonText(*answer, "token");
-         done(token_.empty() ? absl::UnavailableError("etcd gave no token") : absl::OkStatus());
+         ResumeWaiters(endpoint, TakeToken(answer));
        });
+}
+
+absl::Status EtcdGateway::TakeToken(const absl::StatusOr<json::object>& answer) {
+  const absl::Status& why = answer.status();
+  if (absl::StrContains(why.message(), "authentication is not enabled")) {
+    users_off_ = true;
+    return absl::OkStatus();
+  }
+  if (absl::IsInvalidArgument(why) || absl::IsFailedPrecondition(why) ||
+      absl::IsPermissionDenied(why)) {
+    return absl::UnauthenticatedError(
+        absl::StrCat("user \"", options_.user, "\": ", why.message()));
+  }
+  if (!answer.ok()) return why;
+  std::string token = JsonText(*answer, "token");
+  if (token.empty()) return absl::UnavailableError("etcd gave no token");
+  token_ = std::move(token);
+  return absl::OkStatus();
 }
 
 // One that may have to be asked again, with a new token.
@@ -228,7 +244,8 @@ struct EtcdGateway::Question {
 };
 
 void EtcdGateway::Ask(std::string target, json::object body, Duration limit, Done done) {
-  if (options_.user.empty()) return Send(std::move(target), body, false, limit, std::move(done));
+  if (options_.user.empty())
+    return Send({.target = std::move(target), .limit = limit}, body, std::move(done));
   auto question = std::make_shared<Question>(Question{.target = std::move(target),
                                                       .body = std::move(body),
                                                       .deadline = clock_->Now() + limit,
@@ -238,8 +255,8 @@ void EtcdGateway::Ask(std::string target, json::object body, Duration limit, Don
 
 void EtcdGateway::SendWithToken(const std::shared_ptr<Question>& question) {
   if (token_.empty() && !users_off_) return AwaitLogin(question);
-  Send(question->target, question->body, true, question->deadline - Now(),
-       [this, question, sent = token_](absl::StatusOr<json::object> answer) {
+  Send({.target = question->target, .authorization = token_, .limit = question->deadline - Now()},
+       question->body, [this, question, sent = token_](absl::StatusOr<json::object> answer) {
          if (!NeedsNewToken(answer.status())) return question->done(std::move(answer));
          if (sent == token_) {  // otherwise another request has already replaced it
            token_.clear();
@@ -254,23 +271,39 @@ void EtcdGateway::SendWithToken(const std::shared_ptr<Question>& question) {
        });
 }
 
-// A login costs etcd a bcrypt and a write. A request starts its own only if the one in flight went
-// to an endpoint that has failed since, or has a very different deadline.
 void EtcdGateway::AwaitLogin(const std::shared_ptr<Question>& question) {
+  constexpr std::chrono::seconds kShortestConnectLimit{2};
   question->logged_in = true;
-  const Duration left = question->deadline - Now();
-  if (login_ != nullptr && login_->endpoint == endpoint_ &&
-      login_->deadline >= question->deadline - left / 2 &&
-      login_->deadline <= question->deadline + left / 10) {
-    return login_->waiting.push_back(question);
-  }
-  login_ = std::make_shared<SharedLogin>(SharedLogin{endpoint_, question->deadline, {question}});
-  Login(left, [this, login = login_, alive = std::weak_ptr(alive_)](const absl::Status& status) {
-    if (login_ == login) login_ = nullptr;
-    for (const std::shared_ptr<Question>& next : login->waiting) {
-      if (!alive.expired()) status.ok() ? SendWithToken(next) : next->done(status);
-    }
+  const auto waiter = waiters_.insert(waiters_.end(), Waiter{question, endpoint_});
+  waiter->timer = std::make_unique<LoopTimer>(io_, *clock_, [this, waiter] {
+    const Waiter late = std::move(*waiter);
+    waiters_.erase(waiter);
+    LeaveEndpoint(late.endpoint);
+    late.question->done(absl::DeadlineExceededError(
+        absl::StrCat(options_.endpoints[late.endpoint], ": no answer in time to the login")));
   });
+  waiter->timer->Set(question->deadline);
+  if (logins_.insert(endpoint_).second)
+    Login(std::max<Duration>(question->deadline - Now(), kShortestConnectLimit));
+}
+
+// A token is valid at all endpoints, while an error concerns only the requests that wait for its own.
+void EtcdGateway::ResumeWaiters(size_t endpoint, const absl::Status& login) {
+  std::vector<std::shared_ptr<Question>> resumed;
+  waiters_.remove_if([&](const Waiter& waiter) {
+    if (!login.ok() && waiter.endpoint != endpoint) return false;
+    resumed.push_back(waiter.question);
+    return true;
+  });
+  const std::weak_ptr<bool> alive = alive_;
+  for (const std::shared_ptr<Question>& question : resumed) {
+    if (alive.expired()) return;
+    if (login.ok()) {
+      SendWithToken(question);
+    } else {
+      question->done(login);
+    }
+  }
 }
 
 namespace {

@@ -10,9 +10,12 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
+#include <chrono>
 #include <cstdint>
+#include <list>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -28,6 +31,7 @@
 #include "grid/directory/internal/client/request_turns.h"
 #include "grid/directory/internal/json_fields.h"
 #include "grid/directory/state_store.h"
+#include "grid/loop/loop_timer.h"
 #include "grid/transport/http_client.h"
 
 namespace grid::internal {
@@ -47,12 +51,12 @@ class EtcdGateway {
                                                            boost::asio::io_context& io,
                                                            std::shared_ptr<Clock> clock,
                                                            std::shared_ptr<LogSink> log);
-  EtcdGateway(std::shared_ptr<Clock> clock, EtcdOptions options, std::unique_ptr<HttpClient> http,
-              std::shared_ptr<LogSink> log = NullLog());
+  EtcdGateway(boost::asio::io_context& io, std::shared_ptr<Clock> clock, EtcdOptions options,
+              std::unique_ptr<HttpClient> http, std::shared_ptr<LogSink> log = NullLog());
 
   // One request, one answer. `done` is called within `limit`, never inside this call, and not at
-  // all if the gateway is destroyed before. Requests share a login, and one that waits for the login
-  // of another may exceed its limit by a tenth.
+  // all if the gateway is destroyed before. Requests share one login for each endpoint, which
+  // goes on when they have timed out.
   void Ask(std::string target, json::object body, Duration limit, Done done);
 
   // One request with any number of answers, each a line: calls `on_line` for each, then `done` with
@@ -97,18 +101,25 @@ class EtcdGateway {
 
  private:
   struct Question;
-  struct SharedLogin {
+  // A request that needs a token. The timer ends its wait at its deadline.
+  struct Waiter {
+    std::shared_ptr<Question> question;
     size_t endpoint;
-    TimePoint deadline;
-    std::vector<std::shared_ptr<Question>> waiting;
+    std::unique_ptr<LoopTimer> timer = nullptr;
   };
+
+  static constexpr std::chrono::seconds kFirstLoginLimit{30}, kLongestLoginLimit{120};
 
   void SendWithToken(const std::shared_ptr<Question>& question);
   void AwaitLogin(const std::shared_ptr<Question>& question);
-  void Login(Duration limit, absl::AnyInvocable<void(absl::Status)> done);
-  void Send(std::string target, const json::object& body, bool authorize, Duration limit,
-            Done done);
+  void Login(Duration connect_limit);
+  // Takes the token from the response to a login, or returns why there is none.
+  absl::Status TakeToken(const absl::StatusOr<json::object>& answer);
+  void ResumeWaiters(size_t endpoint, const absl::Status& login);
+  // Sends `body` to the present endpoint.
+  void Send(HttpPost post, const json::object& body, Done done);
 
+  boost::asio::io_context& io_;
   const std::shared_ptr<Clock> clock_;
   const EtcdOptions options_;
   const std::unique_ptr<HttpClient> http_;
@@ -119,8 +130,10 @@ class EtcdGateway {
   RequestTurns turns_{*clock_, options_.max_requests};
   size_t endpoint_ = 0;
   std::string token_;
-  std::shared_ptr<SharedLogin> login_;  // the latest, while it is in flight
-  bool users_off_ = false;              // etcd has said that authentication is off
+  std::set<size_t> logins_;  // the endpoints with a login in flight
+  Duration login_limit_ = kFirstLoginLimit;
+  std::list<Waiter> waiters_;
+  bool users_off_ = false;  // etcd has said that authentication is off
   std::map<uint64_t, std::unique_ptr<HttpExchange>> exchanges_;
   uint64_t last_exchange_ = 0;
   std::atomic<uint64_t> answers_too_large_{0};
