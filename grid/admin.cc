@@ -12,7 +12,6 @@
 #include "grid/admin/console.h"
 #include "grid/admin/operations.h"
 #include "grid/admin/report/cluster_format.h"
-#include "grid/admin/report/cluster_status.h"
 #include "grid/admin/report/json_text.h"
 #include "grid/admin/report/span_output.h"
 #include "grid/admin/report/stats_format.h"
@@ -41,8 +40,7 @@ Response AtOnce(Page page) { co_return page; }
 Response Readiness(const Asked& asked) {
   const absl::Status ready = asked.subject.Ready();
   if (ready.ok()) return AtOnce({.body = "ready\n"});
-  return AtOnce({.status = 503,
-                 .body = "not ready: " + WithoutPeersError(std::string(ready.message())) + "\n"});
+  return AtOnce({.status = 503, .body = "not ready: " + std::string(ready.message()) + "\n"});
 }
 
 Response Metrics(const Asked& asked) {

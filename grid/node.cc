@@ -559,7 +559,8 @@ const KindTable* internal::HostedKindsOf(const Node& node) {
 
 internal::DirectoryReport internal::DirectoryReportOf(const Node& node) {
   if (node.HasDirectory()) return node.inside_->parts->ReportDirectory();
-  return {.settings = ComparedSettingsOf(node.inside_->options, *node.manager_)};
+  return {.settings = ComparedSettingsOf(node.inside_->options, *node.manager_),
+          .public_texts = PublicTexts()};
 }
 
 std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Node& node) {

@@ -22,6 +22,7 @@
 #include "grid/admin/report/in_flight_table.h"
 #include "grid/admin/report/json_text.h"
 #include "grid/admin/report/traced_calls.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/escape.h"
 #include "grid/node/call_trace.h"
 #include "grid/node/cluster_service.h"
@@ -211,8 +212,7 @@ asio::awaitable<Page> Console::Names() {
     co_return none;
   }
   if (const absl::Status ready = node->Ready(); !ready.ok()) {
-    Page later{.status = 503,
-               .body = "not ready: " + WithoutPeersError(std::string(ready.message())) + "\n"};
+    Page later{.status = 503, .body = "not ready: " + internal::PublicReason(ready) + "\n"};
     co_return later;
   }
   if (resolving_ == kMaxResolving) {
@@ -225,7 +225,11 @@ asio::awaitable<Page> Console::Names() {
   Selector all = Selector::Under(Path::Root());
   absl::StatusOr<Resolution> found = co_await node->directory().Resolve(std::move(all), kPatience);
   --resolving_;
-  if (!found.ok()) co_return Failure(503, found.status());
+  if (!found.ok()) {
+    Page failed{.status = 503,
+                .body = "can't read the directory: " + internal::ErrorKind(found.status()) + "\n"};
+    co_return failed;
+  }
   const bool complete = found->complete && found->entries.size() <= kMostNames;
   if (found->entries.size() > kMostNames) {
     found->entries.erase(found->entries.begin() + kMostNames, found->entries.end());
@@ -241,7 +245,8 @@ asio::awaitable<Page> Console::Calls(const PageRequest& request) {
       .handler = static_cast<uint16_t>(std::min<uint64_t>(request.Number("handler"), 0xffff)),
       .only_errors = request.Number("errors") != 0,
       .slower_than_us = request.Number("slower_us"),
-      .most = kMostCalls};
+      .most = kMostCalls,
+      .is_public = true};
   auto begun =
       internal::CallTrace::Begin(subject_.manager(), question, co_await asio::this_coro::executor);
   if (!begun.ok()) co_return Failure(503, begun.status());

@@ -6,6 +6,7 @@
 #include "absl/strings/str_split.h"
 #include "grid/admin/report/stats_format.h"
 #include "grid/admin/report/text_table.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/escape.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/internal/user_code.h"
@@ -19,8 +20,9 @@ const Node* Subject::member() const {
 bool Subject::IsRunning() const { return internal::CoreAccess::Of(manager_)->IsRunning(); }
 
 absl::Status Subject::Ready() const {
-  absl::Status ready = node_ != nullptr ? node_->Ready() : ManagerReady();
-  if (!ready.ok() || program_ready_ == nullptr) return ready;
+  const absl::Status ready = node_ != nullptr ? node_->Ready() : ManagerReady();
+  if (!ready.ok()) return {ready.code(), internal::PublicReason(ready)};
+  if (program_ready_ == nullptr) return absl::OkStatus();
   try {
     return program_ready_();
   } catch (...) {

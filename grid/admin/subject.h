@@ -34,6 +34,7 @@ class Subject {
   const Node* member() const;
 
   bool IsRunning() const;
+  // For pages that need no token: the node's reason has only the kinds of the errors that it quotes.
   absl::Status Ready() const;
   NodeStats Stats() const;
   size_t max_metric_subroutes() const { return max_metric_subroutes_; }

@@ -15,6 +15,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/error_kind.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/internal/reserved_ids.h"
 
@@ -130,7 +131,7 @@ class Others : public std::enable_shared_from_this<Others> {
       if (other.calls != nullptr) continue;
       auto opened = kTraceCalls.Open(manager_.Connection(name), question_);
       if (!opened.ok()) {
-        Explain(name, other, opened.status().message());
+        Explain(name, other, TextOf(opened.status()));
         continue;
       }
       other.calls = std::make_shared<Calls>(*std::move(opened));
@@ -160,7 +161,10 @@ class Others : public std::enable_shared_from_this<Others> {
     });
     other.calls = nullptr;
     if (self->ended_) co_return;
-    self->Explain(name, other, ended.ok() ? "the member is stopping" : ended.message());
+    self->Explain(name, other, ended.ok() ? "the member is stopping" : self->TextOf(ended));
+  }
+  std::string TextOf(const absl::Status& error) const {
+    return question_.is_public ? ErrorKind(error) : std::string(error.message());
   }
   // Once, however often it is tried again.
   void Explain(const std::string& name, Other& other, absl::string_view problem) {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "grid/base/error_kind.h"
 
 namespace grid::internal {
 namespace {
@@ -42,10 +43,11 @@ absl::Status ClusterAffinity::Admit(const std::string& host, const std::string& 
   voters_heard_.erase(host);
   std::erase_if(voters_heard_, [&](const auto& one) { return one.second <= now - kVoterHeardFor; });
   if (!Accepts(host, claim, now)) {
-    return absl::UnavailableError(
+    const char* const reason =
         chosen_ ? "the node at this address belongs to another cluster"
                 : "the cluster at this address has few of the configured members; looking for "
-                  "another one first");
+                  "another one first";
+    return WithErrorKind(absl::UnavailableError(reason), reason);
   }
   chosen_ = true;
   // A member without an id has just started, and may have an outdated list.

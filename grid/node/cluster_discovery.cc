@@ -7,6 +7,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/wildcard.h"
@@ -349,7 +350,7 @@ void ClusterDiscovery::OnName(const std::string& seed,
 std::set<std::string> ClusterDiscovery::AddDiscovered(ClusterLists& lists) const {
   std::set<std::string> found;
   for (const auto& [entry, source] : sources_) {
-    if (!source->problem().empty()) lists.problems.push_back(source->problem());
+    if (!source->problem().ok()) lists.problems.push_back(source->problem());
     for (const auto& [name, endpoint] : source->members()) {
       found.insert(name);
       if (name == self_) lists.zone = endpoint.zone;
@@ -364,12 +365,18 @@ std::set<std::string> ClusterDiscovery::AddDiscovered(ClusterLists& lists) const
   const bool outside = !client_ && clock_->Now() >= outside_since_ + kListedWithin;
   if (outside && !sources_.empty() && !found.contains(self_)) {
     const std::string source = sources_.begin()->second->source().name();
-    lists.fault = absl::UnavailableError(absl::StrCat(
+    const std::string reason = absl::StrCat(
         source,
         " does not list this node, so the other members can't find it. It must list members before "
         "they are ready",
-        source.starts_with("DNS") ? "; in Kubernetes, set publishNotReadyAddresses" : "",
-        lists.problems.empty() ? "" : absl::StrCat(" (", lists.problems.front(), ")")));
+        source.starts_with("DNS") ? "; in Kubernetes, set publishNotReadyAddresses" : "");
+    lists.fault = absl::UnavailableError(reason);
+    if (!lists.problems.empty()) {
+      const absl::Status& cause = lists.problems.front();
+      lists.fault =
+          WithErrorKind(absl::UnavailableError(absl::StrCat(reason, " (", cause.message(), ")")),
+                        absl::StrCat(reason, " (", ErrorKind(cause), ")"));
+    }
   }
   return found;
 }

@@ -40,7 +40,7 @@ struct ClusterLists {
   std::vector<std::string> contacts = {};  // the same
   // Why this node can't take part in a cluster. kUnavailable may pass by itself.
   absl::Status fault = {};
-  std::vector<std::string> problems = {};             // of the sources of discovery
+  std::vector<absl::Status> problems = {};            // of the sources of discovery
   std::string zone = {};                              // this node's, by a source of discovery
   std::map<std::string, std::string> addresses = {};  // at which to dial the discovered members
   std::set<std::string> configured = {};  // the members and voters that a member's options name

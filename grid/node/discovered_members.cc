@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
 #include "grid/runtime/manager/handshake.h"
 #include "grid/runtime/manager/peer.h"
@@ -60,10 +61,13 @@ void DiscoveredMembers::Start(DiscoveryContext context) {
 
 void DiscoveredMembers::OnReport(absl::StatusOr<std::vector<Endpoint>> endpoints) {
   if (!endpoints.ok()) {
-    problem_ = absl::StrCat(source_->name(), ": ", endpoints.status().message());
+    const std::string lead = source_->name() + ": ";
+    problem_ =
+        WithErrorKind(absl::UnavailableError(absl::StrCat(lead, endpoints.status().message())),
+                      lead + ErrorKind(endpoints.status()));
     return Warn(std::string(endpoints.status().message()));
   }
-  problem_.clear();
+  problem_ = absl::OkStatus();
   const TimePoint now = peers_.clock()->Now();
   for (auto& [key, place] : places_) place.listed = std::min(place.listed, now);
   for (Endpoint& endpoint : *endpoints) {

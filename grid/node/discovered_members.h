@@ -44,8 +44,8 @@ class DiscoveredMembers final : public std::enable_shared_from_this<DiscoveredMe
 
   // By name, each with the endpoint at which it has responded last. This node may be among them.
   std::map<std::string, Endpoint> members() const;
-  // The source's name and its last error; empty while it works.
-  const std::string& problem() const { return problem_; }
+  // The source's name and its last error; OK while it works.
+  const absl::Status& problem() const { return problem_; }
 
  private:
   struct Place {
@@ -77,7 +77,7 @@ class DiscoveredMembers final : public std::enable_shared_from_this<DiscoveredMe
   LogLimit warnings_{std::chrono::hours(1), 16};
   std::map<Key, Place> places_;
   uint64_t turns_ = 0;
-  std::string problem_;
+  absl::Status problem_;
 };
 
 }  // namespace grid::internal

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
 #include "grid/directory/internal/election/election.h"
 
@@ -76,11 +77,18 @@ void Joiner::OnResponse(const std::string& host, absl::StatusOr<Description> res
     cluster_ = *std::move(response);
     status_ = absl::OkStatus();
   } else if (!status_.ok()) {
-    const bool unknown = absl::IsUnimplemented(why);
-    status_ = absl::Status(
-        unknown || absl::IsPermissionDenied(why) ? why.code() : absl::StatusCode::kUnavailable,
-        absl::StrCat("can't join through ", address_, ": ",
-                     unknown ? "it has no directory, or runs an older release" : why.message()));
+    const bool denied = absl::IsPermissionDenied(why);
+    const std::string lead = absl::StrCat("can't join through ", address_, ": ");
+    if (absl::IsUnimplemented(why)) {
+      status_ = absl::UnimplementedError(lead + "it has no directory, or runs an older release");
+      return;
+    }
+    const std::string kind = AttachedErrorKind(why).value_or(
+        denied ? "that member does not admit this node; check its --allow-join and access rules"
+               : ErrorKind(why));
+    status_ = WithErrorKind(absl::Status(denied ? why.code() : absl::StatusCode::kUnavailable,
+                                         absl::StrCat(lead, why.message())),
+                            lead + kind);
   }
 }
 

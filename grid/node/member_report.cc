@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "grid/actor/internal/system/system_core.h"
+#include "grid/base/error_kind.h"
 #include "grid/runtime/link/handler_calls.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
@@ -110,10 +111,12 @@ ReportedHandler ToReport(const HandlerStats& stats) {
 
 MemberReport ReportIn(absl::StatusOr<MemberReports> answer, const std::string& member) {
   if (answer.ok() && !answer->members.empty()) return std::move(answer->members.front());
+  const absl::Status& why = answer.status();
+  if (absl::IsUnimplemented(why)) return {.member = member, .error = kServesNoReports};
   return {.member = member,
-          .error = absl::IsUnimplemented(answer.status()) ? kServesNoReports
-                                                          : std::string(answer.status().message()),
-          .denied = absl::IsPermissionDenied(answer.status())};
+          .error = std::string(why.message()),
+          .denied = absl::IsPermissionDenied(why),
+          .error_kind = why.ok() ? "" : ErrorKind(why)};
 }
 
 // What the other members tell, all asked at once. On one strand.
@@ -187,14 +190,16 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
     if (stats.peers.size() > kMostLinks && link.state == ConnectionState::kConnected) continue;
     const auto round_trip = std::chrono::duration_cast<std::chrono::microseconds>(link.round_trip);
     const std::shared_ptr<Peer> peer = CoreAccess::Of(manager)->FindCaller(host);
-    const bool refused = peer != nullptr && peer->dial_error().GetPayload(kRefusedDialPayload);
+    const absl::Status dial = peer != nullptr ? peer->dial_error() : absl::OkStatus();
+    const bool refused = dial.GetPayload(kRefusedDialPayload).has_value();
     report.links.push_back({.peer = host,
                             .state = std::string(ConnectionStateName(link.state)),
                             .round_trip_us = static_cast<uint64_t>(round_trip.count()),
                             .bytes_in = link.bytes_in,
                             .bytes_out = link.bytes_out,
                             .error = link.error,
-                            .refused = refused});
+                            .refused = refused,
+                            .kind = refused ? ErrorKind(dial) : ""});
   }
   const std::vector<StuckHandlers> stuck = manager.Stuck();
   for (const StuckHandlers& of : stuck) {

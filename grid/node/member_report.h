@@ -54,12 +54,20 @@ struct ReportedLink {
   uint64_t round_trip_us = 0, bytes_in = 0, bytes_out = 0;
   std::string error = {};            // ConnectionStats::error
   std::optional<bool> refused = {};  // whether a dial has reached the peer, and failed there
-  MSGPACK_DEFINE_MAP(peer, state, round_trip_us, bytes_in, bytes_out, error, refused);
+  std::optional<std::string> kind =
+      {};  // of a refusal's `error`; missing in release 0.9 and earlier
+  MSGPACK_DEFINE_MAP(peer, state, round_trip_us, bytes_in, bytes_out, error, refused, kind);
 };
 struct ReportedKind {
   std::string path = {};
   uint64_t actors = 0, waiting = 0;  // letters that wait in their mailboxes
   MSGPACK_DEFINE_MAP(path, actors, waiting);
+};
+// The texts of a DirectoryReport for pages that need no token, with only the kinds of errors.
+struct PublicTexts {
+  std::string problem = {}, etcd_problem = {};
+  std::vector<std::string> discovery = {};
+  MSGPACK_DEFINE_MAP(problem, etcd_problem, discovery);
 };
 // The directory as one member sees it.
 struct DirectoryReport {
@@ -78,8 +86,11 @@ struct DirectoryReport {
   // The following are missing in release 0.8 and earlier.
   std::string etcd_problem = {};                     // the kind of cause, then ": " and the details
   std::map<std::string, std::string> settings = {};  // ComparedSettings
+  // The following are missing in release 0.9 and earlier.
+  std::optional<PublicTexts> public_texts = {};
   MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers,
-                     discovery, limits, wait_seconds, successors, absent, etcd_problem, settings);
+                     discovery, limits, wait_seconds, successors, absent, etcd_problem, settings,
+                     public_texts);
 };
 // From the AdminOptions of the member's program.
 struct ProgramReport {
@@ -139,6 +150,7 @@ struct MemberReport {
   uint64_t blocked_io_threads = 0;
   std::map<std::string, uint64_t> stuck_actors = {};  // as ActorStats::stuck_by_name
   uint64_t more_stuck_actors = 0;
+  std::string error_kind = {};  // of `error`, set by the member that has asked; not sent
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
                      directory, certificate_days, certificate_warning_days, setting_problems,
                      cluster, program, stuck, more_stuck, in_flight, denied, blocked_io_threads,

@@ -11,6 +11,7 @@
 #include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/actor/internal/supervise/reviver.h"
 #include "grid/actor/internal/system/system_core.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/text.h"
 #include "grid/base/text_cursor.h"
 #include "grid/directory/internal/client/retry_loop.h"
@@ -41,6 +42,18 @@ std::vector<std::string> LiveMembers(const Membership* membership) {
 bool Rebalances(const KindTable& table) {
   return std::any_of(table.kinds().begin(), table.kinds().end(),
                      [](const auto& kind) { return kind.second.rebalance > 0; });
+}
+
+// kUnavailable with the message and the public text of `reason`, and then those of `next`.
+absl::Status JoinReasons(const absl::Status& reason, absl::string_view next,
+                         absl::string_view public_next) {
+  return WithErrorKind(absl::UnavailableError(absl::StrCat(reason.message(), "; ", next)),
+                       absl::StrCat(PublicReason(reason), "; ", public_next));
+}
+
+// Consoles of release 0.9 show the message up to its first ": ".
+absl::Status EtcdFinding(const std::string& kind, absl::string_view details) {
+  return WithErrorKind(absl::UnavailableError(absl::StrCat(kind, ": ", details)), kind);
 }
 
 // The options that a member passes on to a client in another process, by name.
@@ -211,7 +224,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
     comparison_ = std::make_unique<SettingsComparison>(
         io_, manager, *members_,
         [this] { return ComparedSettingsOf(options_, manager_, directory().BackendId()); },
-        [this] { return SharedPrefixProblem(); });
+        [this] { return std::string(SharedPrefixProblem().message()); });
   }
   drain_ = std::make_unique<MemberDrain>(*kinds_, *actors_, *members_);
   starter_ =
@@ -369,12 +382,13 @@ bool NodeParts::needs_majority() const {
 absl::Status NodeParts::Blocked() const {
   // A member with a session has a leader, whatever else is wrong with the lists.
   if (directory().Stats().ready != 0 && election_ != nullptr) return absl::OkStatus();
-  const std::string problem = election_ != nullptr ? election_->status().problem : "";
+  const ElectionStatus election = election_ != nullptr ? election_->status() : ElectionStatus();
   if (const absl::Status fault = discovery_->lists().fault; !fault.ok()) {
-    if (problem.empty() || !absl::IsUnavailable(fault)) return fault;
-    return absl::UnavailableError(absl::StrCat(fault.message(), "; ", problem));
+    if (election.problem.empty() || !absl::IsUnavailable(fault)) return fault;
+    return JoinReasons(fault, election.problem, election.public_problem);
   }
-  return problem.empty() ? absl::OkStatus() : absl::UnavailableError(problem);
+  if (election.problem.empty()) return absl::OkStatus();
+  return WithErrorKind(absl::UnavailableError(election.problem), election.public_problem);
 }
 
 bool NodeParts::VoteCounts() const {
@@ -395,8 +409,8 @@ std::string NodeParts::MissingSeeds() const {
   return absl::StrJoin(missing, " and ");
 }
 
-std::string NodeParts::EtcdProblem() const {
-  if (!IsEtcd(options_)) return "";
+absl::Status NodeParts::EtcdProblem() const {
+  if (!IsEtcd(options_)) return absl::OkStatus();
   const absl::Status error = directory().RenewalError();
   // These are about another process or an ended lease, while etcd itself works.
   if (error.ok() || absl::IsAborted(error) || absl::IsFailedPrecondition(error) ||
@@ -405,22 +419,23 @@ std::string NodeParts::EtcdProblem() const {
   const char* const kind = MayPass(error)                     ? "etcd is unreachable"
                            : absl::IsResourceExhausted(error) ? "etcd has reached a limit"
                                                               : "etcd refuses the login";
-  return absl::StrCat(kind, ": ", error.message());
+  return EtcdFinding(AttachedErrorKind(error).value_or(kind), error.message());
 }
 
-std::string NodeParts::SharedPrefixProblem() const {
-  if (!IsEtcd(options_)) return "";
+absl::Status NodeParts::SharedPrefixProblem() const {
+  if (!IsEtcd(options_)) return absl::OkStatus();
   const std::shared_ptr<const MembershipView> registered = members_->registered().View();
   for (const Member& member : registered->members) {
     const std::shared_ptr<Peer> peer = CoreAccess::Of(manager_)->FindCaller(member.name);
     if (peer == nullptr ||
         peer->dial_error().GetPayload(kRefusedDialPayload) != Piece(kWrongCluster))
       continue;
-    return absl::StrCat(
-        "two clusters share a prefix in etcd: ", Quoted(member.name),
-        " is registered there, but has another --cluster; give each its own --etcd-prefix");
+    return EtcdFinding(
+        "two clusters share a prefix in etcd",
+        Quoted(member.name) +
+            " is registered there, but has another --cluster; give each its own --etcd-prefix");
   }
-  return "";
+  return absl::OkStatus();
 }
 
 absl::Status NodeParts::Ready() const {
@@ -432,18 +447,15 @@ absl::Status NodeParts::Ready() const {
     return absl::UnavailableError("it can't reach the directory");
   }
   absl::Status ready = ReadyAsMember();
-  const std::string etcd = ready.ok() ? "" : EtcdProblem();
-  if (etcd.empty()) return ready;
-  // Leave the details out, because /readyz needs no token.
-  return absl::UnavailableError(
-      absl::StrCat(ready.message(), "; ", etcd.substr(0, etcd.find(": "))));
+  const absl::Status etcd = ready.ok() ? ready : EtcdProblem();
+  return etcd.ok() ? ready : JoinReasons(ready, ErrorKind(etcd), ErrorKind(etcd));
 }
 
 absl::Status NodeParts::ReadyAsMember() const {
   const std::shared_ptr<const MembershipView> registered = members_->registered().View();
   const DirectoryStats stats = directory().Stats();
   if (const absl::Status blocked = Blocked(); !blocked.ok()) {
-    return absl::UnavailableError(blocked.message());
+    return WithErrorKind(absl::UnavailableError(blocked.message()), PublicReason(blocked));
   }
   const std::shared_ptr<const MembershipView> view = members_->View();
   const Member* const self = view->Find(members_->self());
@@ -491,19 +503,27 @@ DirectoryReport NodeParts::ReportDirectory() const {
   for (const std::string& name : lists.configured) {
     if (name != members_->self() && view->Find(name) == nullptr) absent.push_back(name);
   }
+  const absl::Status blocked = Blocked(), etcd = EtcdProblem();
+  PublicTexts public_texts{.problem = PublicReason(blocked), .etcd_problem = PublicReason(etcd)};
+  std::vector<std::string> discovery;
+  for (const absl::Status& error : lists.problems) {
+    discovery.emplace_back(error.message());
+    public_texts.discovery.push_back(ErrorKind(error));
+  }
   return {.leader = std::move(election.leader),
           .voters = election_ != nullptr ? lists.voters : std::vector<std::string>(),
-          .problem = std::string(Blocked().message()),
+          .problem = std::string(blocked.message()),
           .watches_interrupted = stats.watches_interrupted,
           .watches_silent = stats.watches_silent,
           .strangers = std::move(election.strangers),
-          .discovery = lists.problems,
+          .discovery = std::move(discovery),
           .limits = {limits.begin(), limits.end()},
           .wait_seconds = std::chrono::ceil<std::chrono::seconds>(obstacles.wait).count(),
           .successors = std::move(obstacles.successors),
           .absent = std::move(absent),
-          .etcd_problem = EtcdProblem(),
-          .settings = ComparedSettingsOf(options_, manager_, directory().BackendId())};
+          .etcd_problem = std::string(etcd.message()),
+          .settings = ComparedSettingsOf(options_, manager_, directory().BackendId()),
+          .public_texts = std::move(public_texts)};
 }
 
 absl::Status NodeParts::KeepRunning() {

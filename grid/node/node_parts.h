@@ -101,10 +101,10 @@ class NodeParts {
                          std::shared_ptr<const ProcessId> process);
   bool VoteCounts() const;
   absl::Status ReadyAsMember() const;
-  // As DirectoryReport::etcd_problem: a failing lease, or else SharedPrefixProblem.
-  std::string EtcdProblem() const;
+  // As DirectoryReport::etcd_problem: a failing lease, or else SharedPrefixProblem. Each has its ErrorKind.
+  absl::Status EtcdProblem() const;
   // Names a member that etcd lists, but that refuses us as one of another cluster.
-  std::string SharedPrefixProblem() const;
+  absl::Status SharedPrefixProblem() const;
   void StartRebalancer();
   // Keeps one Reviver for each present kind with Kind::revive.
   void UpdateRevivers();

@@ -2,6 +2,7 @@
 
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/awaitable.hpp>
+#include <boost/asio/ssl/error.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/beast/core/string.hpp>
 #include <boost/beast/http/field.hpp>
@@ -17,6 +18,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
 #include "grid/base/text.h"
 #include "grid/loop/io_strand.h"
@@ -56,6 +58,12 @@ absl::Status CheckRequest(const DialRequest& request) {
         absl::StrCat("route \"", absl::CHexEscape(request.route), "\": not a path"));
   }
   return absl::OkStatus();
+}
+
+// No effect on OK.
+absl::Status AsRefusedDial(absl::Status error, const char* kind) {
+  error.SetPayload(kRefusedDialPayload, {});
+  return WithErrorKind(std::move(error), kind);
 }
 
 class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
@@ -126,15 +134,15 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     absl::Status status;
     if (url_.tls) status = co_await HandshakeTls();
     if (status.ok()) status = co_await Upgrade();
-    status.SetPayload(kRefusedDialPayload, {});  // no effect on OK
     co_return status;
   }
 
   asio::awaitable<absl::Status> HandshakeTls() {
     step_ = "the TLS handshake";
     Channel::TlsStream& tls = *channel_->tls();
-    return HandshakeTlsClient(tls, url_.host, config_->certificates->verify_server(),
-                              request_.service_name);
+    const absl::Status status = co_await HandshakeTlsClient(
+        tls, url_.host, config_->certificates->verify_server(), request_.service_name);
+    co_return AsRefusedDial(status, kTlsFails);
   }
 
   asio::awaitable<absl::Status> Upgrade() {
@@ -156,12 +164,20 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     http::response_parser<http::string_body> parser;
     error_code ec = co_await channel_->WriteAll(text);
     if (!ec) ec = co_await ReadHttp(*channel_, buffer, parser, HttpPart::kAll);
-    if (ec) co_return absl::UnavailableError(absl::StrCat("the HTTP upgrade: ", ec.message()));
+    if (ec) co_return Broken(ec);
     if (parser.get().result() != http::status::switching_protocols)
       co_return Declined(parser.get());
     // The first frames may have come together with the response.
     channel_->Prepend({static_cast<const char*>(buffer.data().data()), buffer.size()});
-    co_return CheckAnswer(parser.get(), key);
+    co_return AsRefusedDial(CheckAnswer(parser.get(), key), kConnectionIsRefused);
+  }
+
+  // With TLS 1.3, the server's alert about our certificate arrives only during the upgrade.
+  static absl::Status Broken(const error_code& ec) {
+    const absl::Status error =
+        absl::UnavailableError(absl::StrCat("the HTTP upgrade: ", ec.message()));
+    const bool by_tls = ec.category() == asio::error::get_ssl_category();
+    return AsRefusedDial(error, by_tls ? kTlsFails : kConnectionIsRefused);
   }
 
   static absl::Status CheckAnswer(const UpgradeResponse& response, const std::string& key) {
@@ -187,15 +203,20 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     return absl::OkStatus();
   }
 
-  static absl::Status Declined(const UpgradeResponse& response) {
+  absl::Status Declined(const UpgradeResponse& response) const {
     const unsigned code = response.result_int();
     std::string_view body = response.body();
     body = body.substr(0, kShownBodyBytes);
     while (!body.empty() && (body.back() == '\n' || body.back() == '\r')) body.remove_suffix(1);
     const std::string text = absl::StrCat("the server answered HTTP ", code,
                                           body.empty() ? "" : ": ", absl::CHexEscape(Piece(body)));
-    return code == 401 || code == 403 ? absl::PermissionDeniedError(text)
-                                      : absl::UnavailableError(text);
+    if (code == 401 || code == 403)
+      return AsRefusedDial(absl::PermissionDeniedError(text), kTokenIsRefused);
+    const bool may_need_tls = code == 400 && !url_.tls;
+    return AsRefusedDial(absl::UnavailableError(text),
+                         may_need_tls ? "the connection is refused, perhaps because the port "
+                                        "speaks TLS; gridctl status has the details"
+                                      : kConnectionIsRefused);
   }
 
   void OnTimeout() {

@@ -19,6 +19,7 @@
 #include "grid/admin/report/handler_table.h"
 #include "grid/admin/report/stats_format.h"
 #include "grid/admin/report/text_table.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/escape.h"
 #include "grid/base/text_cursor.h"
 #include "grid/directory/internal/incarnation.h"
@@ -110,19 +111,39 @@ std::string QuotedList(const std::vector<std::string>& names) {
   });
 }
 
-// The fallback for released members, whose reports lack ReportedLink::refused.
-bool IsRefusalByText(const std::string& error) { return absl::StartsWith(error, "refused: "); }
+// --- Reports of release 0.9 and earlier, whose errors have no kinds ---
 
-bool WasRefused(const internal::ReportedLink& link) {
-  return link.refused.value_or(IsRefusalByText(link.error));
+bool IsRefusalByText(const internal::ReportedLink& link) {
+  return link.refused.value_or(absl::StartsWith(link.error, "refused: "));
 }
 
-std::string KindOfRefusal(std::string_view error) {
-  const auto has = [&](const char* word) { return error.find(word) != std::string_view::npos; };
-  return absl::StrCat(has("token")                       ? "the auth token is refused"
-                      : has("TLS") || has("certificate") ? "TLS fails, or a certificate is refused"
-                                                         : "the connection is refused",
-                      "; gridctl status has the details");
+const char* KindOfRefusalByText(const std::string& error) {
+  const auto has = [&](const char* word) { return absl::StrContains(error, word); };
+  return has("token")                       ? internal::kTokenIsRefused
+         : has("TLS") || has("certificate") ? internal::kTlsFails
+                                            : internal::kConnectionIsRefused;
+}
+
+std::string PublicReasonByText(std::string reason) {
+  reason = reason.substr(0, reason.find(" (", reason.find(" does not list this node, ")));
+  const size_t colon = reason.find(
+      ": ", std::min(reason.find("can't join through "), reason.find(" does not tell its ")));
+  if (colon == std::string::npos) return reason;
+  return reason.substr(0, colon + 2) + KindOfRefusalByText(reason.substr(colon));
+}
+
+internal::PublicTexts PublicTextsByText(const internal::DirectoryReport& directory) {
+  const auto kind = [](const std::string& error) { return error.substr(0, error.find(": ")); };
+  internal::PublicTexts texts{.problem = PublicReasonByText(directory.problem),
+                              .etcd_problem = kind(directory.etcd_problem)};
+  for (const std::string& error : directory.discovery) texts.discovery.push_back(kind(error));
+  return texts;
+}
+
+// --- Findings ---
+
+bool WasRefused(const internal::ReportedLink& link) {
+  return link.kind.has_value() ? link.refused.value_or(false) : IsRefusalByText(link);
 }
 
 // The advice for a member that is down or absent. `start`: "start" or "restart".
@@ -418,22 +439,23 @@ ClusterReport MembersThatReport(const MemberReports& told) {
   return report;
 }
 
-std::string WithoutPeersError(const std::string& problem) {
-  const size_t colon = problem.find(": ", problem.find(" does not tell its "));
-  if (colon == std::string::npos) return problem;
-  return problem.substr(0, colon + 2) + KindOfRefusal(problem.substr(colon));
-}
-
 MemberReports ForPublicPage(MemberReports told) {
-  const auto cut_details = [](std::string& error) { error = error.substr(0, error.find(": ")); };
   for (MemberReport& member : told.members) {
-    cut_details(member.error);
-    cut_details(member.directory.etcd_problem);
-    member.directory.problem = WithoutPeersError(member.directory.problem);
-    for (std::string& error : member.directory.discovery) cut_details(error);
+    if (!member.error_kind.empty()) member.error = member.error_kind;
+    internal::DirectoryReport& directory = member.directory;
+    if (!directory.public_texts.has_value()) {
+      directory.public_texts = PublicTextsByText(directory);
+      // The program's reason for not being ready may be that of its node.
+      for (std::string& problem : member.program.problems) {
+        if (!directory.problem.empty()) problem = PublicReasonByText(problem);
+      }
+    }
+    directory.problem = directory.public_texts->problem;
+    directory.etcd_problem = directory.public_texts->etcd_problem;
+    directory.discovery = directory.public_texts->discovery;
     for (internal::ReportedLink& link : member.links) {
       link.refused = WasRefused(link);
-      link.error = KindOfRefusal(link.error);
+      link.kind = link.error = link.kind.value_or(KindOfRefusalByText(link.error));
     }
   }
   told.is_public = true;

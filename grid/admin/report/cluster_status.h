@@ -23,10 +23,8 @@ internal::ClusterReport MembersThatReport(const internal::MemberReports& told);
 
 // `told` is what the members say themselves, as far as they were asked.
 
-// For a page that needs no token: replaces the errors of dials and of etcd by their kinds.
+// For a page that needs no token: replaces the errors of peers, etcd and discovery by their kinds.
 internal::MemberReports ForPublicPage(internal::MemberReports told);
-// The same for the reason why a node is not ready. If it quotes a peer's error, only the kind remains.
-std::string WithoutPeersError(const std::string& problem);
 
 // One sentence each; none: all is well.
 std::vector<std::string> ProblemsOf(const internal::ClusterReport& report,

@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/read_file.h"
 #include "grid/runtime/manager/handshake.h"
 
@@ -114,8 +115,10 @@ void ApiCaller::PauseAfterFailure() {
 }
 
 absl::Status ApiError(int code, std::string_view text) {
-  return absl::UnavailableError(
+  const absl::Status error = absl::UnavailableError(
       absl::StrCat("HTTP ", code, ": ", Printable(text.substr(0, text.find('\n')))));
+  return WithErrorKind(error,
+                       code == 401 || code == 403 ? "access is denied" : "the request fails");
 }
 
 }  // namespace grid::internal

@@ -10,6 +10,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
 #include "grid/directory/internal/json_fields.h"
 
@@ -99,8 +100,9 @@ class ConsulDiscovery final : public Discovery {
             unregistered_ = absl::OkStatus();
             agent_->Pause(kHeartbeatInterval);
           } else {
-            unregistered_ = absl::UnavailableError(
-                absl::StrCat("this node can't register: ", status.message()));
+            unregistered_ = WithErrorKind(absl::UnavailableError(absl::StrCat(
+                                              "this node can't register: ", status.message())),
+                                          ErrorKind(status));
             context_.report(unregistered_);
             agent_->PauseAfterFailure();
           }

@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
 #include "grid/base/text.h"
 #include "grid/runtime/manager/handshake.h"
@@ -121,7 +122,9 @@ class Dialer::Exchange final : public TransportHandler {
         other_node ? absl::UnavailableError(reason) : absl::PermissionDeniedError(reason);
     why.SetPayload(kRefusedDialPayload, absl::Cord(label));
     if (label == kSameNameRefusal) why.SetPayload(kSameNamePayload, {});
-    Finish(why);
+    Finish(WithErrorKind(why, label == "bad-token"         ? kTokenIsRefused
+                              : label == "bad-certificate" ? kTlsFails
+                                                           : kConnectionIsRefused));
   }
 
   // The checks of a node that has accepted us.

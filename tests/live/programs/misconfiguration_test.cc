@@ -3,11 +3,16 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
+#include <filesystem>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "tests/live/etcd_process.h"
+#include "tests/live/raw_socket.h"
+#include "tests/live/test_certificates.h"
 #include "tests/live/tools_fixture.h"
 
 namespace grid::live::misconfiguration_test {
@@ -15,6 +20,35 @@ namespace {
 
 using ::testing::HasSubstr;
 using ::testing::Not;
+
+// Sends the same HTTP response to each request.
+class FixedResponder {
+ public:
+  FixedResponder(int status, const std::string& body)
+      : response_(absl::StrCat("HTTP/1.1 ", status, " No\r\nConnection: close\r\nContent-Length: ",
+                               body.size(), "\r\n\r\n", body)) {}
+  ~FixedResponder() {
+    stopped_ = true;
+    RawSocket(server_.port()).Close();  // ends the wait for a connection
+    thread_.join();
+  }
+  std::string address() const { return absl::StrCat("127.0.0.1:", server_.port()); }
+
+ private:
+  void Serve() {
+    while (!stopped_) {
+      RawSocket socket = server_.Accept();
+      socket.ReadUntil("\r\n\r\n");
+      socket.Send(response_);
+      socket.ReadAll();  // a close with an unread body would reset the connection
+    }
+  }
+
+  const std::string response_;
+  RawServer server_;
+  std::atomic<bool> stopped_{false};
+  std::thread thread_{[this] { Serve(); }};
+};
 
 class MisconfigurationTest : public ::testing::Test {
  protected:
@@ -90,6 +124,36 @@ TEST_F(MisconfigurationTest, ARefusedTokenIsInTheStatus_AndItsKindInTheConsole) 
   for (const char* path : {"/cluster.json", "/readyz"}) {
     EXPECT_TRUE(PageHas(path, "does not tell its voters: the auth token is refused"));
     EXPECT_THAT(Page(path), Not(HasSubstr("HTTP 403")));
+  }
+}
+
+TEST_F(MisconfigurationTest, TheErrorsOfEverySourceAreInTheStatus_AndOnlyTheirKindsOnPublicPages) {
+  const FixedResponder refuser(403, R"({"code":7,"message":"private words"})");
+  const std::string at = refuser.address(), self = members_[0].name;
+  WriteFile(token_[1], "one-word");  // also the token of the service account
+  const TestCertificates authority("kubernetes");
+  std::filesystem::copy_file(authority.ca_file(), dir_.File("ca.crt"));
+  const std::string closed = absl::StrCat("https://127.0.0.1:", FreePort());
+  struct Source {
+    Arguments flags;
+    std::string kind, details = "private words";
+  };
+  const std::vector<Source> sources = {
+      {{"--peer", at, "--peer", members_[1].name}, "the auth token is refused"},
+      {{"--join", at}, "can't join through http://" + at + ": the auth token is refused"},
+      {{"--directory", "etcd://" + at}, "reports that etcd "},
+      {{"--peer", "consul://" + at + "/grid", "--voter", self}, "grid: access is denied"},
+      {{"--peer", "kubernetes://shop/grid", "--voter", self, "--kubernetes-server", closed,
+        "--kubernetes-account", dir_.File("")},
+       "shop/grid: it is unavailable",
+       closed}};
+  for (const auto& [flags, kind, details] : sources) {
+    members_[0].process = nullptr;
+    Start(0, token_ + flags, /*lists_all=*/false);
+    ASSERT_TRUE(StatusHas(details)) << kind;
+    EXPECT_TRUE(PageHas("/cluster.json", kind)) << Page("/cluster.json");
+    for (const char* path : {"/readyz", "/cluster.json", "/status.json", "/names.json", "/metrics"})
+      EXPECT_THAT(Page(path), Not(HasSubstr(details))) << path;
   }
 }
 

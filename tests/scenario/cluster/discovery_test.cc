@@ -87,6 +87,8 @@ TEST_F(DiscoveryScenarioTest, ASourceThatFailsRemovesNoMember_AndIsReported) {
   EXPECT_EQ(Up(), 3);
   EXPECT_TRUE(cluster_->parts(1).Ready().ok());
   EXPECT_THAT(cluster_->parts(1).ReportDirectory().discovery, ElementsAre("inventory: no route"));
+  EXPECT_THAT(cluster_->parts(1).ReportDirectory().public_texts->discovery,
+              ElementsAre("inventory: it is unavailable"));
 }
 
 TEST_F(DiscoveryScenarioTest, ANodeThatIsNotListedNamesTheCause) {

@@ -219,5 +219,32 @@ TEST(ClusterStatusTest, NamesARefusedDialByItsFlag_AndByItsTextOnlyWithoutAFlag)
   EXPECT_FALSE(is_named("connecting: Connection refused", std::nullopt));
 }
 
+TEST(ClusterStatusTest, PublicPagesTakeTheKindsOfAReport_AndCensorOlderReportsByTheirPhrases) {
+  internal::MemberReports told;
+  told.members.push_back({.member = "a", .error = "no rule for SECRET", .error_kind = "denied"});
+  told.members.push_back({.member = "b"});
+  told.members[1].directory = {.problem = "SECRET",
+                               .discovery = {"SECRET"},
+                               .etcd_problem = "SECRET",
+                               .public_texts = {{"kind 1", "kind 2", {"kind 3"}}}};
+  told.members[1].links = {{.peer = "a", .error = "SECRET", .refused = true, .kind = "kind 4"}};
+  told.members[1].program.problems = {"is not ready: x does not tell its y: own reason"};
+  for (const std::string old :
+       {"can't join through http://a:1: HTTP 403: SECRET",
+        "Consul service x does not list this node, so it is lost (Consul service x: SECRET)",
+        "no leader, because http://a:1 does not tell its voters: refused: SECRET"}) {
+    told.members.push_back({.member = "old", .program = {.problems = {"is not ready: " + old}}});
+    told.members.back().directory = {
+        .problem = old, .discovery = {"x: SECRET"}, .etcd_problem = "etcd is unreachable: SECRET"};
+    told.members.back().links = {{.peer = "a", .error = "refused: SECRET"}};
+  }
+  const std::string page = ClusterStatusText(MembersThatReport(told), kNow, ForPublicPage(told));
+  EXPECT_THAT(page, Not(HasSubstr("SECRET")));
+  for (const char* shown : {"kind 1", "kind 2", "kind 3", "kind 4", "y: own reason",
+                            "can't join through http://a:1: ", "etcd is unreachable"})
+    EXPECT_THAT(page, HasSubstr(shown));
+  EXPECT_EQ(ForPublicPage(told).members[0].error, "denied");
+}
+
 }  // namespace
 }  // namespace grid::admin

@@ -309,10 +309,12 @@ Election::Member* Election::Responder(const std::string& name, TimePoint asked, 
   return &found->second;
 }
 
-void Election::OnRefusal(const std::string& from, std::string why, TimePoint asked, TimePoint now) {
+void Election::OnRefusal(const std::string& from, std::string why, TimePoint asked, TimePoint now,
+                         std::string kind) {
   if (Member* const member = Responder(from, asked, now)) {
     member->report = {};
     member->refusal = std::move(why);
+    member->refusal_kind = std::move(kind);
   }
 }
 
@@ -623,7 +625,7 @@ std::vector<std::string> Election::Strangers(TimePoint now) const {
   return strangers;
 }
 
-std::string Election::Problem(TimePoint now) const {
+std::string Election::Problem(TimePoint now, bool is_public) const {
   const std::string leader = Leader(now);
   std::string reported;
   for (const auto& [name, member] : members_) {
@@ -632,8 +634,9 @@ std::string Election::Problem(TimePoint now) const {
       return absl::StrCat("the directory leader ", name, " does not list this node as a member");
     }
     if (leader.empty() && !member.refusal.empty() && !Able(now)) {
-      return absl::StrCat("no directory leader can be elected, because ", name,
-                          " does not tell its voters: ", member.refusal);
+      return absl::StrCat(
+          "no directory leader can be elected, because ", name,
+          " does not tell its voters: ", is_public ? member.refusal_kind : member.refusal);
     }
     if (!member.report.voters.empty() && member.report.voters != lists().voters) {
       absl::StrAppend(&reported, "; ", name, " has ", absl::StrJoin(member.report.voters, ", "));

@@ -107,8 +107,9 @@ class Election {
   // Returns false if the response has changed neither the term nor the status.
   bool OnResponse(const std::string& from, const VoteRequest& request, VoteResponse response,
                   TimePoint asked, TimePoint now);
-  // The member is alive, but does not tell its list and its leader.
-  void OnRefusal(const std::string& from, std::string why, TimePoint asked, TimePoint now);
+  // The member is alive, but does not tell its list and its leader. `kind`: the ErrorKind of `why`.
+  void OnRefusal(const std::string& from, std::string why, TimePoint asked, TimePoint now,
+                 std::string kind = {});
 
   bool Leads(TimePoint now) const { return now < term_.until; }
   const Term& term() const { return term_; }
@@ -135,7 +136,8 @@ class Election {
   // The leader, as far as we know; empty if there is none.
   std::string Leader(TimePoint now) const;
   // A fault of the configuration that keeps this member from having a leader; otherwise empty.
-  std::string Problem(TimePoint now) const;
+  // If `is_public`, it has only the kind of a member's refusal.
+  std::string Problem(TimePoint now, bool is_public = false) const;
 
  private:
   // A vote for us.
@@ -155,7 +157,7 @@ class Election {
     TimePoint asked = TimePoint::min();      // when we asked for `report`
     TimePoint responded = TimePoint::min();  // when `report` arrived
     VoteResponse report = {};
-    std::string refusal = {};
+    std::string refusal = {}, refusal_kind = {};
     Vote vote = {};
     TimePoint foreign = TimePoint::min();  // when a node of another cluster last responded for it
   };

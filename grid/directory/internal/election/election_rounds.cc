@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/error_kind.h"
 #include "grid/directory/internal/epoch_range.h"
 #include "grid/directory/internal/hosted_protocol.h"
 
@@ -152,10 +153,12 @@ uint64_t ElectionRounds::cluster() const {
 ElectionStatus ElectionRounds::status() const {
   std::lock_guard lock(mutex_);
   const TimePoint now = clock_->LeaseNow();
-  return {.leader = election_.Leader(now),
-          .problem = election_.Problem(now),
-          .strangers = election_.Strangers(now),
-          .vote_counts = election_.VoteCounts(now)};
+  ElectionStatus status{.leader = election_.Leader(now),
+                        .problem = election_.Problem(now),
+                        .strangers = election_.Strangers(now),
+                        .vote_counts = election_.VoteCounts(now)};
+  if (!status.problem.empty()) status.public_problem = election_.Problem(now, /*is_public=*/true);
+  return status;
 }
 
 void ElectionRounds::Start() {
@@ -212,7 +215,8 @@ void ElectionRounds::Round() {
     absl::StatusOr<Connection> connection = links_->To(member, asked);
     if (absl::IsPermissionDenied(connection.status())) {
       std::lock_guard lock(mutex_);
-      election_.OnRefusal(member, std::string(connection.status().message()), asked, asked);
+      election_.OnRefusal(member, std::string(connection.status().message()), asked, asked,
+                          ErrorKind(connection.status()));
     }
     if (!connection.ok()) continue;
     farewells_ += request.leaving;
@@ -282,7 +286,8 @@ void ElectionRounds::Record(const Exchange& exchange, absl::StatusOr<VoteRespons
                                 exchange.asked, now))
         return;
     } else if (absl::IsFailedPrecondition(why) || absl::IsPermissionDenied(why)) {
-      election_.OnRefusal(exchange.member, std::string(why.message()), exchange.asked, now);
+      election_.OnRefusal(exchange.member, std::string(why.message()), exchange.asked, now,
+                          ErrorKind(why));
     }
   }
   Apply();

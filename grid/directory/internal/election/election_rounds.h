@@ -47,6 +47,7 @@ struct ElectionStatus {
   std::string problem = {};
   std::vector<std::string> strangers = {};
   bool vote_counts = true;
+  std::string public_problem = {};
 };
 
 class ElectionRounds final : public std::enable_shared_from_this<ElectionRounds> {
