@@ -81,16 +81,17 @@ struct DirectoryReport {
   std::vector<std::string> limits = {};
   int64_t wait_seconds = 0;
   std::vector<std::string> successors = {};
-  // Configured members that are not in its view. Missing in release 0.5 and earlier.
+  // Configured members that are not in its view, or down there. Missing in release 0.5 and earlier.
   std::vector<std::string> absent = {};
   // The following are missing in release 0.8 and earlier.
   std::string etcd_problem = {};                     // the kind of cause, then ": " and the details
   std::map<std::string, std::string> settings = {};  // ComparedSettings
   // The following are missing in release 0.9 and earlier.
   std::optional<PublicTexts> public_texts = {};
+  std::map<std::string, int64_t> departed_ms = {};  // GossipMembership::Departed
   MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers,
                      discovery, limits, wait_seconds, successors, absent, etcd_problem, settings,
-                     public_texts);
+                     public_texts, departed_ms);
 };
 // From the AdminOptions of the member's program.
 struct ProgramReport {

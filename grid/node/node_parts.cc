@@ -1,6 +1,8 @@
 #include "grid/node/node_parts.h"
 
 #include <algorithm>
+#include <chrono>
+#include <map>
 #include <optional>
 #include <set>
 #include <utility>
@@ -501,8 +503,13 @@ DirectoryReport NodeParts::ReportDirectory() const {
   const std::shared_ptr<const MembershipView> view = members_->View();
   std::vector<std::string> absent;
   for (const std::string& name : lists.configured) {
-    if (name != members_->self() && view->Find(name) == nullptr) absent.push_back(name);
+    const Member* const member = view->Find(name);
+    if (name != members_->self() && (member == nullptr || member->state == MemberState::kDown))
+      absent.push_back(name);
   }
+  std::map<std::string, int64_t> departed_ms;
+  for (const auto& [name, time] : members_->gossip().Departed())
+    departed_ms[name] = time / std::chrono::milliseconds(1);
   const absl::Status blocked = Blocked(), etcd = EtcdProblem();
   PublicTexts public_texts{.problem = PublicReason(blocked), .etcd_problem = PublicReason(etcd)};
   std::vector<std::string> discovery;
@@ -523,7 +530,8 @@ DirectoryReport NodeParts::ReportDirectory() const {
           .absent = std::move(absent),
           .etcd_problem = std::string(etcd.message()),
           .settings = ComparedSettingsOf(options_, manager_, directory().BackendId()),
-          .public_texts = std::move(public_texts)};
+          .public_texts = std::move(public_texts),
+          .departed_ms = std::move(departed_ms)};
 }
 
 absl::Status NodeParts::KeepRunning() {

@@ -1,5 +1,7 @@
 #include "grid/transport/dialler.h"
 
+#include <openssl/ssl.h>
+
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/ssl/error.hpp>
@@ -60,7 +62,8 @@ absl::Status CheckRequest(const DialRequest& request) {
   return absl::OkStatus();
 }
 
-// No effect on OK.
+// Marks a response of the server, and has no effect on OK. An end of stream before any response and
+// HTTP 502 to 504 are none: they are how a proxy says that its server is gone.
 absl::Status AsRefusedDial(absl::Status error, const char* kind) {
   error.SetPayload(kRefusedDialPayload, {});
   return WithErrorKind(std::move(error), kind);
@@ -142,7 +145,8 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     Channel::TlsStream& tls = *channel_->tls();
     const absl::Status status = co_await HandshakeTlsClient(
         tls, url_.host, config_->certificates->verify_server(), request_.service_name);
-    co_return AsRefusedDial(status, kTlsFails);
+    const bool responded = BIO_number_read(SSL_get_rbio(tls.native_handle())) > 0;
+    co_return responded ? AsRefusedDial(status, kTlsFails) : status;
   }
 
   asio::awaitable<absl::Status> Upgrade() {
@@ -162,9 +166,10 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
     const std::string text = HeaderText(upgrade);
     beast::flat_buffer buffer(kMaxLeftoverBytes);
     http::response_parser<http::string_body> parser;
-    error_code ec = co_await channel_->WriteAll(text);
-    if (!ec) ec = co_await ReadHttp(*channel_, buffer, parser, HttpPart::kAll);
-    if (ec) co_return Broken(ec);
+    const error_code unwritten = co_await channel_->WriteAll(text);
+    // Read even after a failed write, because the server may have sent its reason before it closed.
+    const error_code ec = co_await ReadHttp(*channel_, buffer, parser, HttpPart::kAll);
+    if (ec || unwritten) co_return Broken(ec ? ec : unwritten, parser.got_some());
     if (parser.get().result() != http::status::switching_protocols)
       co_return Declined(parser.get());
     // The first frames may have come together with the response.
@@ -173,11 +178,11 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
   }
 
   // With TLS 1.3, the server's alert about our certificate arrives only during the upgrade.
-  static absl::Status Broken(const error_code& ec) {
+  static absl::Status Broken(const error_code& ec, bool responded) {
     const absl::Status error =
         absl::UnavailableError(absl::StrCat("the HTTP upgrade: ", ec.message()));
-    const bool by_tls = ec.category() == asio::error::get_ssl_category();
-    return AsRefusedDial(error, by_tls ? kTlsFails : kConnectionIsRefused);
+    if (ec.category() == asio::error::get_ssl_category()) return AsRefusedDial(error, kTlsFails);
+    return responded ? AsRefusedDial(error, kConnectionIsRefused) : error;
   }
 
   static absl::Status CheckAnswer(const UpgradeResponse& response, const std::string& key) {
@@ -212,6 +217,7 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
                                           body.empty() ? "" : ": ", absl::CHexEscape(Piece(body)));
     if (code == 401 || code == 403)
       return AsRefusedDial(absl::PermissionDeniedError(text), kTokenIsRefused);
+    if (code >= 502 && code <= 504) return absl::UnavailableError(text);
     const bool may_need_tls = code == 400 && !url_.tls;
     return AsRefusedDial(absl::UnavailableError(text),
                          may_need_tls ? "the connection is refused, perhaps because the port "

@@ -9,6 +9,7 @@
 #include <set>
 #include <string_view>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -39,6 +40,9 @@ using std::chrono::seconds;
 
 // From here on a machine is called busy, and its memory short.
 constexpr double kMuch = 0.95;
+// A member that has left in good order is a problem for this long, so that a script which restarts
+// one member after another does not take the gap for health.
+constexpr seconds kDepartureIsProblemFor{10};
 
 const ReportedValue* LoadOf(const ClusterReport& report, const ReportedMember& member) {
   const auto found =
@@ -114,6 +118,13 @@ std::string QuotedList(const std::vector<std::string>& names) {
 // --- Reports of release 0.9 and earlier, whose errors have no kinds ---
 
 bool IsRefusalByText(const internal::ReportedLink& link) {
+  for (const char* by_proxy : {"HTTP 502", "HTTP 503", "HTTP 504"}) {
+    if (absl::StartsWith(link.error, absl::StrCat("the server answered ", by_proxy))) return false;
+  }
+  for (const char* end :
+       {": end of stream", ": stream truncated", ": Connection reset by peer", ": Broken pipe"}) {
+    if (absl::StartsWith(link.error, "the ") && absl::EndsWith(link.error, end)) return false;
+  }
   return link.refused.value_or(absl::StartsWith(link.error, "refused: "));
 }
 
@@ -156,6 +167,21 @@ std::string AdviceOnMissing(const MemberReports& told, const std::string& member
     }
   }
   return absl::StrCat(start, " it, or remove it from the member lists");
+}
+
+// How long ago a member that is down has left in good order. Nothing if it has not, or a list names it.
+std::optional<std::chrono::milliseconds> TimeSinceDeparture(const MemberReports& told,
+                                                            const std::string& member) {
+  std::optional<std::chrono::milliseconds> time;
+  for (const MemberReport& other : told.members) {
+    const internal::DirectoryReport& directory = other.directory;
+    if (absl::c_linear_search(directory.absent, member) ||
+        absl::c_linear_search(directory.voters, member))
+      return std::nullopt;
+    const auto found = directory.departed_ms.find(member);
+    if (!time.has_value() && found != directory.departed_ms.end()) time.emplace(found->second);
+  }
+  return time;
 }
 
 void AddDifferences(const ClusterReport& report, const MemberReports& told,
@@ -291,9 +317,19 @@ void AddReportedProblems(const MemberReports& told, std::vector<std::string>& pr
   }
 }
 
-// These are no problems, because long polls may time out by design.
-std::vector<std::string> ReportedWarnings(const MemberReports& told) {
+// Findings that need no action by themselves. Long polls, for example, may time out by design.
+std::vector<std::string> WarningsOf(const ClusterReport& report, const MemberReports& told) {
   std::vector<std::string> warnings;
+  for (const ReportedMember& member : report.members) {
+    const std::string name = internal::Quoted(member.name);
+    if (member.state == "down") {
+      if (TimeSinceDeparture(told, member.name) >= kDepartureIsProblemFor)
+        warnings.push_back(name + " has left in good order");
+    } else if (member.state != "suspect" &&
+               Metric(report, member, "processor").value_or(0) >= kMuch) {
+      warnings.push_back(name + " has high CPU usage on its machine; see gridctl top");
+    }
+  }
   for (const MemberReport& member : told.members) {
     for (const std::string& warning : member.program.warnings) {
       warnings.push_back(internal::Quoted(member.member) + " " + internal::Escaped(warning));
@@ -482,7 +518,14 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
     }
     if (member.state == "suspect") add("does not respond; check its process and the network");
     if (member.state == "leaving") add("is draining");
-    if (member.state == "down") add("is down; " + AdviceOnMissing(told, member.name, "restart"));
+    if (member.state == "down") {
+      const auto departed = TimeSinceDeparture(told, member.name);
+      if (!departed.has_value()) {
+        add("is down; " + AdviceOnMissing(told, member.name, "restart"));
+      } else if (*departed < kDepartureIsProblemFor) {
+        add("is down: it has just left in good order");
+      }
+    }
     if (member.state == "down" || member.state == "suspect") continue;
     const Reach reach = ReachOf(told, member.name);
     if (!reach.not_from.empty()) {
@@ -493,8 +536,6 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
       add("did not report (" + internal::Escaped(why) +
           "); check whether its process is frozen or overloaded");
     }
-    if (Metric(report, member, "processor").value_or(0) >= kMuch)
-      add("has high CPU usage on its machine; see gridctl top");
     if (Metric(report, member, "memory").value_or(0) >= kMuch)
       add("is low on memory; see gridctl top");
   }
@@ -527,7 +568,8 @@ std::string ClusterStatusText(const ClusterReport& report, WallTime now,
            ProgramMetricsText(told);
   }
   std::vector<std::string> lines = ProblemsOf(report, told);
-  for (const std::string& warning : ReportedWarnings(told)) lines.push_back("warning: " + warning);
+  for (const std::string& warning : WarningsOf(report, told))
+    lines.push_back("warning: " + warning);
   if (!lines.empty()) absl::StrAppend(&text, "\n", absl::StrJoin(lines, "\n"), "\n");
   return text;
 }
@@ -549,7 +591,7 @@ boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
                              {"members", std::move(members)},
                              {"problems", std::move(problems)}};
   boost::json::array& warnings = status["warnings"].emplace_array();
-  for (const std::string& warning : ReportedWarnings(told)) warnings.emplace_back(warning);
+  for (const std::string& warning : WarningsOf(report, told)) warnings.emplace_back(warning);
   if (const internal::DirectoryReport directory = DirectoryOf(told); !directory.voters.empty()) {
     boost::json::array voters;
     for (const std::string& voter : directory.voters) voters.emplace_back(internal::Quoted(voter));

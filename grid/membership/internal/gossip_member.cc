@@ -119,6 +119,10 @@ std::vector<std::string> GossipMember::Unreachable() const {
   return host_->Use([](Gossip& gossip) { return gossip.Unreachable(); });
 }
 
+std::map<std::string, Duration> GossipMember::Departed() const {
+  return host_->Use([](const Gossip& gossip) { return gossip.roster().Departed(); });
+}
+
 MembershipStats GossipMember::Stats() const {
   const auto view = board_->View();
   return host_->Use([&](const Gossip& gossip) {

@@ -7,6 +7,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <random>
@@ -62,6 +63,7 @@ class GossipMember final : public std::enable_shared_from_this<GossipMember> {
   SharedValues& values() { return *values_; }
   MembershipStats Stats() const;
   std::vector<std::string> Unreachable() const;
+  std::map<std::string, Duration> Departed() const;
 
  private:
   struct Waiter {

@@ -90,6 +90,7 @@ struct Known {
   bool seed = false;
   bool discovered = false;  // it is among the contacts of SetSeeds
   bool elsewhere = false;   // it is in the last list of SetOthers, and not down
+  bool has_left = false;    // it is down by its own word
   bool forgotten = false;   // it has been down for long
   Duration since{0};        // of the time that has passed for us: when its standing last changed
   Contact contact;
@@ -170,6 +171,8 @@ class Roster {
     return own_elsewhere_.has_value() && !known.elsewhere;
   }
   std::vector<Member> View() const;  // by name
+  // See GossipMembership::Departed.
+  std::map<std::string, Duration> Departed() const;
   // To whom there should be connections.
   std::set<std::string> Peers() const;
   // Grows when either may have changed.

@@ -163,10 +163,9 @@ TEST_F(ConsoleTest, ShowsAbsentMembers_AndBusyOnesInAmberAfterThem) {
   ASSERT_TRUE(Until("document.querySelector('#map .member')"));
   const std::string tones = R"js((() => {
     cluster.members = ['a', 'b', 'c', 'd'].map(name => ({name, state: 'up'}));
-    cluster.warnings = [];
-    cluster.problems = ['b has high CPU usage on its machine; see gridctl top',
-                        'c: an I/O thread is saturated; if it serves several peers',
-                        'd has high CPU usage on its machine; see gridctl top',
+    cluster.warnings = ['b has high CPU usage on its machine; see gridctl top',
+                        'd has high CPU usage on its machine; see gridctl top'];
+    cluster.problems = ['c: an I/O thread is saturated; if it serves several peers',
                         'd has a blocked I/O thread', 'e is absent, although a lists it'];
     show();
     show();

@@ -332,6 +332,24 @@ TEST(Dial, OtherStatus_ShowsCodeAndBody) {
   EXPECT_NE(status.ToString().find("503: too many"), std::string::npos) << status;
 }
 
+TEST(Dial, AProxyWithoutAServer_IsNoRefusal) {
+  const auto is_refusal = [](const absl::Status& error) {
+    return error.GetPayload(internal::kRefusedDialPayload).has_value();
+  };
+  std::string request;
+  EXPECT_FALSE(is_refusal(DialAnswered("", &request)));
+  EXPECT_TRUE(is_refusal(DialAnswered("SSH-2.0-OpenSSH\r\n\r\n", &request)));
+  for (const int code : {403, 404, 500, 501, 502, 503, 504, 505}) {
+    const std::string answer = "HTTP/1.1 " + std::to_string(code) + " No\r\n\r\n";
+    EXPECT_EQ(is_refusal(DialAnswered(answer, &request)), code < 502 || code > 504) << code;
+  }
+  Node node;
+  RawServer proxy;
+  std::thread closing([&] { proxy.Accept(); });
+  EXPECT_FALSE(is_refusal(node.Dial("https://127.0.0.1:" + std::to_string(proxy.port())).status()));
+  closing.join();
+}
+
 TEST(Dial, AnswerThatIsNoHttp_IsUnavailable) {
   std::string request;
   EXPECT_EQ(DialAnswered("SSH-2.0-OpenSSH\r\n\r\n", &request).code(),

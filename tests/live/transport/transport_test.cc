@@ -162,7 +162,7 @@ TEST(TransportTls, ClientCertificateDemandedAndMissing_IsRefused) {
   without.tls.ca_file = SharedPki().authority.ca_file();
   Node client(without);
   auto connection = client.Dial("https://localhost:" + std::to_string(server.port()));
-  EXPECT_FALSE(connection.ok());
+  EXPECT_TRUE(connection.status().GetPayload(internal::kRefusedDialPayload)) << connection.status();
   server.WaitRefused(HttpRefusal::kTls);
 }
 

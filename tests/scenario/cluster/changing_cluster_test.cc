@@ -60,6 +60,20 @@ class ChangingClusterTest : public ::testing::Test {
   std::optional<CheckedSimulation> cluster_;
 };
 
+TEST_F(ChangingClusterTest, ReportsNameAMemberThatHasLeft_AsAbsentWhileItIsListed) {
+  Make({.nodes = 4});
+  ASSERT_TRUE(Forms({0, 1, 2, 3}));
+  cluster_->RunFor(seconds(5));  // until gossip has met it, and not only the directory
+  cluster_->Stop(3);
+  cluster_->RunFor(seconds(12));
+  EXPECT_EQ(cluster_->parts(0).ReportDirectory().absent.size(), 1u);
+  for (const int node : {0, 1, 2}) cluster_->SetMembers(node, {0, 1, 2});
+  cluster_->RunFor(seconds(1));
+  internal::DirectoryReport report = cluster_->parts(0).ReportDirectory();
+  EXPECT_TRUE(report.absent.empty());
+  EXPECT_GE(report.departed_ms["http://node3:9000"], 10'000);
+}
+
 TEST_F(ChangingClusterTest, ADnsSeedWithNamedVoters_FormsOneCluster_ThatGrowsAndShrinks) {
   // The last form is a plain name, which turns out to be that of several members.
   for (const char* prefix : {"dns://", "", "http://"}) {

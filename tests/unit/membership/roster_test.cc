@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -256,6 +257,31 @@ TEST_F(RosterTest, Client_IsNoMember) {
   ASSERT_EQ(client.View().size(), 1u);
   EXPECT_EQ(client.Change({{"x", "y"}}).status().code(), absl::StatusCode::kFailedPrecondition);
   EXPECT_EQ(client.incarnation(), 0u);
+}
+
+TEST(RosterDepartures, AreOrderlyStopsAndRemovals_ButNoCrashesAndNoListedMembers) {
+  Roster roster({.self = "me", .seeds = {"me", "seed"}}, kStart);
+  const Attributes stopping = {{Member::kStopping, "true"}};
+  roster.Hear({Up("seed", 1, stopping), Up("added", 1, stopping), Up("stopped", 1, stopping),
+               Up("crashed-in-its-stop", 1, stopping), Up("crashed", 1), Up("removed", 1),
+               Standing("crashed-in-its-stop", 1, 1)},
+              1);
+  ASSERT_TRUE(roster.List("added", true).ok());
+  roster.SetTime(kStart + seconds(5), seconds(5));
+  ASSERT_TRUE(roster.List("removed", false).ok());
+  for (const char* name : {"seed", "added", "stopped", "crashed-in-its-stop", "crashed"})
+    roster.Hear({Standing(name, 1, kDownStanding)}, 2);
+  // The others may miss the attributes of a member that leaves right after it has changed them.
+  Roster leaver({.self = "left"}, kStart);
+  leaver.Leave();
+  Parcel farewell{.number = 1};
+  leaver.AddUnheard(farewell);
+  roster.Hear({Up("left", 1)}, 3);
+  roster.Hear(farewell.facts, 4);
+  roster.SetTime(kStart + seconds(8), seconds(8));
+  const std::map<std::string, Duration> departed = {
+      {"left", seconds(3)}, {"removed", seconds(3)}, {"stopped", seconds(3)}};
+  EXPECT_EQ(roster.Departed(), departed);
 }
 
 }  // namespace

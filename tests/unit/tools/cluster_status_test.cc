@@ -99,16 +99,17 @@ TEST(ClusterStatusTest, ATableOfAll_AndWhatIsWrong) {
       "http://c:1  up       0.1.0    -      -           -      -       -         0       -         "
       "  -        -\n"
       "\n"
-      "http://a:1 has high CPU usage on its machine; see gridctl top\n"
       "http://b:1 does not respond; check its process and the network\n"
-      "http://c:1 is unreachable from http://a:1; the log of the dialling node has the reason\n");
+      "http://c:1 is unreachable from http://a:1; the log of the dialling node has the reason\n"
+      "warning: http://a:1 has high CPU usage on its machine; see gridctl top\n");
 }
 
 TEST(ClusterStatusTest, Json) {
   const boost::json::object status = ClusterStatusJson(Report(), kNow);
   EXPECT_EQ(status.at("members").at(0).at("up_seconds"), 76 * 3600);
   EXPECT_FALSE(status.at("members").at(2).as_object().contains("up_seconds"));
-  EXPECT_EQ(status.at("problems").as_array().size(), 2u);
+  EXPECT_EQ(status.at("problems").as_array().size(), 1u);
+  EXPECT_EQ(status.at("warnings").as_array().size(), 1u);
 }
 
 TEST(ClusterStatusTest, EveryStateHasItsWords) {
@@ -119,7 +120,7 @@ TEST(ClusterStatusTest, EveryStateHasItsWords) {
   report.members[2].state = "down";
   EXPECT_THAT(ProblemsOf(report),
               ElementsAre(HasSubstr("in a minority"), HasSubstr("a:1 is still joining"),
-                          HasSubstr("a:1 has high CPU usage"), "http://b:1 is draining",
+                          "http://b:1 is draining",
                           "http://c:1 is down; restart it, or remove it from the member lists"));
 }
 
@@ -217,6 +218,23 @@ TEST(ClusterStatusTest, NamesARefusedDialByItsFlag_AndByItsTextOnlyWithoutAFlag)
   EXPECT_FALSE(is_named("refused: by a proxy", false));
   EXPECT_TRUE(is_named("refused: invalid token", std::nullopt));
   EXPECT_FALSE(is_named("connecting: Connection refused", std::nullopt));
+  // Release 0.9 takes a proxy without a server for a refusal.
+  EXPECT_FALSE(is_named("the HTTP upgrade: end of stream", true));
+  EXPECT_FALSE(is_named("the server answered HTTP 502: Bad Gateway", true));
+  EXPECT_TRUE(is_named("the server answered HTTP 500", true));
+}
+
+TEST(ClusterStatusTest, AMemberThatHasLeftIsAWarningAfterTenSeconds_UnlessAListNamesIt) {
+  const ClusterReport report{.members = {{.name = "c", .state = "down"}}};
+  internal::MemberReports told{.members = {{.member = "a"}, {.member = "b"}}};
+  told.members[1].directory.departed_ms["c"] = 9'999;
+  EXPECT_THAT(ProblemsOf(report, told), ElementsAre("c is down: it has just left in good order"));
+  told.members[1].directory.departed_ms["c"] = 10'000;
+  EXPECT_THAT(ProblemsOf(report, told), ElementsAre());
+  EXPECT_THAT(ClusterStatusText(report, kNow, told), HasSubstr("warning: c has left"));
+  told.members[0].directory.absent = {"c"};
+  EXPECT_THAT(ProblemsOf(report, told), ElementsAre(HasSubstr("c is down; restart it")));
+  EXPECT_THAT(ClusterStatusText(report, kNow, told), Not(HasSubstr("warning")));
 }
 
 TEST(ClusterStatusTest, PublicPagesTakeTheKindsOfAReport_AndCensorOlderReportsByTheirPhrases) {
