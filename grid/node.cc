@@ -559,8 +559,11 @@ const KindTable* internal::HostedKindsOf(const Node& node) {
 
 internal::DirectoryReport internal::DirectoryReportOf(const Node& node) {
   if (node.HasDirectory()) return node.inside_->parts->ReportDirectory();
-  return {.settings = ComparedSettingsOf(node.inside_->options, *node.manager_),
-          .public_texts = PublicTexts()};
+  ComparedSettings settings = ComparedSettingsOf(node.inside_->options, *node.manager_);
+  ComparedSettings newer = TakeNewerSettings(settings);
+  return {.settings = std::move(settings),
+          .public_texts = PublicTexts(),
+          .newer_settings = std::move(newer)};
 }
 
 std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Node& node) {

@@ -83,7 +83,8 @@ constexpr NodeOption kTable[] = {
     {kMember, "--register", "names", &NodeOptions::names,
      "[shared:]NAME[=KEY:VALUE,...] to hold while the node runs; repeatable"},
     {kMember, "--may-differ", "may_differ", &NodeOptions::may_differ,
-     "setting that deliberately differs from other members': directory, token, certificate, or the "
+     "setting that deliberately differs from other members': directory, token, certificate, rules, "
+     "or the "
      "absolute path of a state folder; repeatable"},
     {kMember, "--zone", "zone", &NodeOptions::zone,
      "this member's zone; members of one zone count as near each other"},

@@ -155,8 +155,8 @@ struct NodeOptions {
   // can remove the node meanwhile. It comes before `drain_timeout`, and is no part of it.
   std::chrono::milliseconds drain_delay{0};
   // Members warn if these settings differ among them: "directory"; "token" and "certificate", which say
-  // whether callers need one; and each state folder, by its absolute path. This member's entries here are
-  // left out of that comparison (grid/docs/operating.md).
+  // whether callers need one; "rules", whether there are access rules; and each state folder, by its
+  // absolute path. This member's entries here are left out of that comparison (grid/docs/operating.md).
   std::vector<std::string> may_differ = {};
 };
 

@@ -136,7 +136,7 @@ internal::MemberReports Console::OwnReport() const {
   internal::MemberReports own;
   own.members.push_back(
       internal::ReportOf(subject_.manager(), node != nullptr ? &node->actors() : nullptr));
-  own.members.back().program = ReportProgram();
+  internal::AddProgramReport(ReportProgram(), own.members.back());
   if (subject_.node() != nullptr)
     own.members.back().directory = internal::DirectoryReportOf(*subject_.node());
   return own;

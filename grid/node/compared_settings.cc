@@ -18,6 +18,16 @@ namespace {
 // A comparison reads all members, so a large cluster makes it less often.
 constexpr std::chrono::milliseconds kComparisonPeriod{2'000}, kComparisonPeriodPerMember{50};
 constexpr size_t kMaxNamedMembers = 3;
+// A difference is logged once so many comparisons in a row have found it. Members notice a change of
+// all of them one by one, and gossip takes its time.
+constexpr int kLastingDifference = 3;
+constexpr char kRulesSetting[] = "rules";
+
+// A simulation must not depend on the files of its process.
+std::map<std::string, StateFolder> StateFoldersOf(const Manager& manager) {
+  if (CoreAccess::Of(manager)->context().options.clock != RealClock()) return {};
+  return StateFolders();
+}
 
 std::string SomeOf(const std::vector<std::string>& members) {
   const size_t named = std::min(members.size(), kMaxNamedMembers);
@@ -37,6 +47,8 @@ std::string DescribeDifference(const std::string& key, const std::string& values
         "whether callers need " + std::string(key == "token" ? "an auth token" : "a certificate"),
         key == "token" ? "give all of them --token-file" : "give all of them --mutual-tls", key);
   }
+  if (key == kRulesSetting)
+    return text("whether they have access rules", "give all of them --access-rules", key);
   if (key == "directory" || key == "etcd") {
     return text(
         key == "etcd" ? "the id of their etcd cluster" : "their directory",
@@ -52,9 +64,13 @@ std::string DescribeDifference(const std::string& key, const std::string& values
 
 ComparedSettings ComparedSettingsOf(const NodeOptions& options, const Manager& manager,
                                     const std::string& etcd_id) {
-  const ManagerOptions& used = CoreAccess::Of(manager)->context().options;
-  // A simulation must not depend on the files of its process.
-  ComparedSettings settings = used.clock == RealClock() ? StateFolderIds() : ComparedSettings();
+  const auto core = CoreAccess::Of(manager);
+  const ManagerOptions& used = core->context().options;
+  ComparedSettings settings;
+  for (const auto& [path, folder] : StateFoldersOf(manager)) {
+    if (!folder.id.empty()) settings[path] = folder.id;
+  }
+  settings[kRulesSetting] = core->context().has_rules ? "yes" : "no";
   settings["token"] = used.authenticator != nullptr || !used.token.empty() ? "yes" : "no";
   settings["certificate"] = used.tls.require_client_certificate ? "yes" : "no";
   const std::string kind = options.directory.substr(0, options.directory.find(':'));
@@ -69,36 +85,92 @@ ComparedSettings ComparedSettingsOf(const NodeOptions& options, const Manager& m
   return settings;
 }
 
-std::map<std::string, std::string> DescribeDifferences(
+ComparedSettings TakeNewerSettings(ComparedSettings& settings) {
+  ComparedSettings newer;
+  newer.insert(settings.extract(kRulesSetting));
+  return newer;
+}
+
+std::string SettingsText(ComparedSettings settings) {
+  const ComparedSettings newer = TakeNewerSettings(settings);
+  return absl::StrCat(AttributesText(settings), ") ", AttributesText(newer));
+}
+
+ComparedSettings PublishedSettingsOf(const Member& member) {
+  const std::string text = std::string(member.Attribute(kSettingsAttribute)) + ")";
+  TextCursor cursor("settings", text);
+  ComparedSettings settings = ReadAttributes(cursor).value_or(ComparedSettings());
+  if (cursor.Skip(settings.empty() ? ") " : " "))
+    settings.merge(ReadAttributes(cursor).value_or(ComparedSettings()));
+  return settings;
+}
+
+std::map<std::string, SettingDifference> DescribeDifferences(
     const std::map<std::string, ComparedSettings>& by_member, bool is_public) {
   std::map<std::string, std::map<std::string, std::vector<std::string>>> members_by_value;
   for (const auto& [member, settings] : by_member) {
     for (const auto& [key, value] : settings)
       members_by_value[key][value].push_back(Quoted(member));
   }
-  std::map<std::string, std::string> differences;
+  std::map<std::string, SettingDifference> differences;
   for (const auto& [key, values] : members_by_value) {
-    if (values.size() < 2) continue;
+    const bool protects = key == "token" || key == "certificate" || key == kRulesSetting;
+    // Any other key is that of a later release.
+    const bool known = protects || key == "directory" || key == "etcd" || key.starts_with('/');
+    if (values.size() < 2 || !known) continue;
     std::vector<std::string> groups;
     for (const auto& [value, members] : values)
       groups.push_back(absl::StrCat(Quoted(value), " at ", SomeOf(members)));
-    const bool hidden = is_public && (key == "token" || key == "certificate");
-    differences[key] =
-        DescribeDifference(key, hidden ? "gridctl status names them" : SomeOf(groups));
+    const bool hidden = is_public && protects;
+    differences[key] = {
+        .text = DescribeDifference(key, hidden ? "gridctl status names them" : SomeOf(groups)),
+        .is_warning = key == kRulesSetting};
   }
   return differences;
+}
+
+std::vector<std::string> StateFolderWarnings(const Manager& manager) {
+  std::vector<std::string> warnings;
+  for (const auto& [path, folder] : StateFoldersOf(manager)) {
+    if (!folder.ignores_case) continue;
+    warnings.push_back(
+        absl::StrCat("has the state folder ", Quoted(path),
+                     ", which ignores letter case, so actors such as alice and Alice "
+                     "share one state; use a case-sensitive file system"));
+  }
+  return warnings;
 }
 
 SettingsComparison::SettingsComparison(boost::asio::io_context& io, const Manager& manager,
                                        Membership& members, std::function<ComparedSettings()> own,
                                        std::function<std::string()> problem)
-    : members_(members),
+    : manager_(manager),
+      members_(members),
       clock_(CoreAccess::Of(manager)->context().options.clock),
       log_(CoreAccess::Of(manager)->context().options.log),
       own_(std::move(own)),
       problem_(std::move(problem)),
       timer_(io, *clock_, [this] { Compare(); }) {
-  timer_.Set(clock_->Now() + kComparisonPeriod);
+  for (const auto& [path, folder] : StateFoldersOf(manager)) folder_ids_[path] = folder.id;
+  // Log the faults of a folder before its first save. The timer fires only once the node has started.
+  const bool at_once = !StateFolderWarnings(manager).empty();
+  timer_.Set(clock_->Now() + (at_once ? Duration(0) : kComparisonPeriod));
+}
+
+// A comparison misses a change that a sole member sees, or that all members see alike.
+void SettingsComparison::LogStateFolders(TimePoint now) {
+  for (const std::string& warning : StateFolderWarnings(manager_)) {
+    if (warnings_.Due(warning, now)) log_->Log(LogLevel::kWarning, "this node " + warning);
+  }
+  for (const auto& [path, folder] : StateFoldersOf(manager_)) {
+    const std::string before = std::exchange(folder_ids_[path], folder.id);
+    if (before.empty() || folder.id.empty() || before == folder.id) continue;
+    if (!warnings_.Due("id of " + path, now)) continue;
+    log_->Log(LogLevel::kWarning,
+              absl::StrCat("the id of the state folder ", Quoted(path), " has changed from ",
+                           Quoted(before), " to ", Quoted(folder.id),
+                           "; check its mount, unless you have just mounted or restored it"));
+  }
 }
 
 void SettingsComparison::Compare() {
@@ -107,25 +179,24 @@ void SettingsComparison::Compare() {
   timer_.Set(now +
              std::max(kComparisonPeriod, std::ssize(view->members) * kComparisonPeriodPerMember));
   if (const Member* const self = view->Find(members_.self()); self != nullptr) {
-    const AttributeChanges own = {{kSettingsAttribute, AttributesText(own_())}};
+    const AttributeChanges own = {{kSettingsAttribute, SettingsText(own_())}};
     // Leave the attribute out if the others fill the limit.
     if (WithChanges(self->attributes, own).value_or(self->attributes) != self->attributes)
       members_.Change(own, [](const absl::Status&) {});
   }
   std::map<std::string, ComparedSettings> by_member;
   for (const Member& member : view->members) {
-    const auto found = member.attributes.find(kSettingsAttribute);
-    if (found == member.attributes.end() || member.state == MemberState::kDown) continue;
-    const std::string text = found->second + ")";
-    TextCursor cursor("settings", text);
-    by_member[member.name] = ReadAttributes(cursor).value_or(ComparedSettings());
+    if (member.state != MemberState::kDown) by_member[member.name] = PublishedSettingsOf(member);
   }
-  const auto previous = std::exchange(differences_, DescribeDifferences(by_member));
-  if (std::string problem = problem_(); !problem.empty()) differences_[""] = std::move(problem);
-  // Log only a difference that lasts, because gossip spreads a change of all members one by one.
-  for (const auto& [key, text] : differences_) {
-    if (previous.contains(key) && warnings_.Due(key, now)) log_->Log(LogLevel::kWarning, text);
+  std::map<std::string, SettingDifference> differences = DescribeDifferences(by_member);
+  if (std::string problem = problem_(); !problem.empty()) differences[""].text = std::move(problem);
+  std::erase_if(streaks_, [&](const auto& streak) { return !differences.contains(streak.first); });
+  for (const auto& [key, difference] : differences) {
+    streaks_[key] = std::min(streaks_[key] + 1, kLastingDifference);
+    if (streaks_[key] == kLastingDifference && warnings_.Due(key, now))
+      log_->Log(LogLevel::kWarning, difference.text);
   }
+  LogStateFolders(now);
 }
 
 }  // namespace grid::internal

@@ -1,7 +1,9 @@
 // The settings that must agree among the members of a cluster, and the search for differences. None of
 // them is secret.
 //
-//   certificate=no, directory=hosted, token=yes, "/var/lib/shop/state"=5f0c9d1e22ab7310
+//   certificate=no, directory=hosted, token=yes, "/var/lib/shop/state"=5f0c9d1e22ab7310) rules=no
+//
+// Release 0.9 takes an unknown key for a state folder. It reads this text only up to the parenthesis.
 #ifndef GRID_GRID_NODE_COMPARED_SETTINGS_H_
 #define GRID_GRID_NODE_COMPARED_SETTINGS_H_
 
@@ -11,6 +13,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "grid/base/log_limit.h"
 #include "grid/loop/loop_timer.h"
@@ -30,9 +33,23 @@ using ComparedSettings = std::map<std::string, std::string>;
 ComparedSettings ComparedSettingsOf(const NodeOptions& options, const Manager& manager,
                                     const std::string& etcd_id = {});
 
-// One sentence for each key whose values differ. If `is_public`, none says which member needs no credentials.
-std::map<std::string, std::string> DescribeDifferences(
+// Removes the settings that release 0.9 must not get, and returns them.
+ComparedSettings TakeNewerSettings(ComparedSettings& settings);
+
+// To and from kSettingsAttribute.
+std::string SettingsText(ComparedSettings settings);
+ComparedSettings PublishedSettingsOf(const Member& member);
+
+struct SettingDifference {
+  std::string text = {};
+  bool is_warning = false;  // it does not fail `gridctl status --check`
+};
+// One sentence for each key whose values differ. If `is_public`, none says which member is less protected.
+std::map<std::string, SettingDifference> DescribeDifferences(
     const std::map<std::string, ComparedSettings>& by_member, bool is_public = false);
+
+// The faults of this process's state folders. Each continues a sentence after the member's name.
+std::vector<std::string> StateFolderWarnings(const Manager& manager);
 
 // Publishes this member's settings in kSettingsAttribute, and logs the differences from those of
 // the others. Belongs to the thread of `io`. Everything must outlive it.
@@ -44,13 +61,17 @@ class SettingsComparison final {
 
  private:
   void Compare();
+  void LogStateFolders(TimePoint now);
 
+  const Manager& manager_;
   Membership& members_;
   const std::shared_ptr<Clock> clock_;
   const std::shared_ptr<LogSink> log_;
   const std::function<ComparedSettings()> own_;
   const std::function<std::string()> problem_;
-  std::map<std::string, std::string> differences_;  // of the previous comparison
+  std::map<std::string, int>
+      streaks_;  // for each difference, the comparisons in a row that found it
+  std::map<std::string, std::string> folder_ids_;
   LogLimit warnings_{std::chrono::hours(1), 64};
   LoopTimer timer_;
 };

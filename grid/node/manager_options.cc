@@ -292,11 +292,12 @@ absl::Status TidyClusterOptions(NodeOptions* options) {
     return absl::InvalidArgumentError("NodeOptions::gossip_fan_out: must be 1 to 32");
   }
   for (const std::string& key : options->may_differ) {
-    if (key == "directory" || key == "token" || key == "certificate" || key.starts_with('/'))
+    if (key == "directory" || key == "token" || key == "certificate" || key == "rules" ||
+        key.starts_with('/'))
       continue;
     return absl::InvalidArgumentError(
         absl::StrCat("NodeOptions::may_differ ", key,
-                     ": not directory, token, certificate or an absolute path"));
+                     ": not directory, token, certificate, rules or an absolute path"));
   }
   if (options->join.empty()) return absl::OkStatus();
   if (options->client || !options->members.empty() || !options->voters.empty() ||

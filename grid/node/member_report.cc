@@ -15,6 +15,7 @@
 
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/base/error_kind.h"
+#include "grid/node/compared_settings.h"
 #include "grid/runtime/link/handler_calls.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
@@ -175,6 +176,12 @@ absl::Status ReadinessOf(const ManagerStats& stats) {
   return absl::OkStatus();
 }
 
+void AddProgramReport(ProgramReport program, MemberReport& report) {
+  const std::vector<std::string>& own = report.program.warnings;
+  program.warnings.insert(program.warnings.end(), own.begin(), own.end());
+  report.program = std::move(program);
+}
+
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   const ManagerStats stats = manager.Stats();
   MemberReport report{.member = manager.local(),
@@ -183,6 +190,7 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
                       .certificate_warning_days = stats.certificate_warning_days,
                       .setting_problems = stats.setting_problems,
                       .cluster = CoreAccess::Of(manager)->context().options.cluster,
+                      .program = {.warnings = StateFolderWarnings(manager)},
                       .blocked_io_threads = stats.blocked_io_threads};
   for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
   for (const HandlerStats& of : stats.called) report.called.push_back(ToReport(of));
@@ -306,7 +314,7 @@ absl::Status ServeMemberReports(Manager& manager, std::weak_ptr<const ActorSyste
         if (directory != nullptr) reports.members.back().directory = directory->Report();
         if (program != nullptr) {
           ProgramReport own = co_await program->Report();
-          reports.members.back().program = std::move(own);
+          AddProgramReport(std::move(own), reports.members.back());
         }
         if (!question.of_all) co_return reports;
         std::vector<MemberReport> others = co_await AskOthers(manager);

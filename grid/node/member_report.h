@@ -88,10 +88,11 @@ struct DirectoryReport {
   std::map<std::string, std::string> settings = {};  // ComparedSettings
   // The following are missing in release 0.9 and earlier.
   std::optional<PublicTexts> public_texts = {};
-  std::map<std::string, int64_t> departed_ms = {};  // GossipMembership::Departed
+  std::map<std::string, int64_t> departed_ms = {};         // GossipMembership::Departed
+  std::map<std::string, std::string> newer_settings = {};  // see TakeNewerSettings
   MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers,
                      discovery, limits, wait_seconds, successors, absent, etcd_problem, settings,
-                     public_texts, departed_ms);
+                     public_texts, departed_ms, newer_settings);
 };
 // From the AdminOptions of the member's program.
 struct ProgramReport {
@@ -179,6 +180,9 @@ HandlerStats FromReport(ReportedHandler reported);
 
 // kUnavailable with the reason, if a running manager with these statistics is not ready.
 absl::Status ReadinessOf(const ManagerStats& stats);
+
+// Adds what the program reports, and keeps the member's own warnings.
+void AddProgramReport(ProgramReport program, MemberReport& report);
 
 // Of this process. `actors`: null where there are none.
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors);

@@ -205,7 +205,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
   Attributes attributes = kinds_->kinds().MemberAttributes();
   if (!options_.zone.empty()) attributes[Member::kZone] = options_.zone;
   if (!options_.client)
-    attributes[kSettingsAttribute] = AttributesText(ComparedSettingsOf(options_, manager));
+    attributes[kSettingsAttribute] = SettingsText(ComparedSettingsOf(options_, manager));
   auto members = ClusterMembership::Make(manager, *names_.directory,
                                          {.io = &io_,
                                           .seeds = discovery_->lists().seeds,
@@ -224,8 +224,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
   if (!options_.client) {
     load_ = std::make_unique<LoadReport>(io_, manager, *actors_, members_->gossip(), clock_);
     comparison_ = std::make_unique<SettingsComparison>(
-        io_, manager, *members_,
-        [this] { return ComparedSettingsOf(options_, manager_, directory().BackendId()); },
+        io_, manager, *members_, [this] { return OwnSettings(); },
         [this] { return std::string(SharedPrefixProblem().message()); });
   }
   drain_ = std::make_unique<MemberDrain>(*kinds_, *actors_, *members_);
@@ -440,6 +439,24 @@ absl::Status NodeParts::SharedPrefixProblem() const {
   return absl::OkStatus();
 }
 
+// A member that is registered in our etcd uses that etcd. If it states another id, etcd was restored,
+// and that member has yet to notice, or runs release 0.9 and never will. Leave ours out meanwhile, so
+// that no member of either release finds a difference.
+ComparedSettings NodeParts::OwnSettings() const {
+  const std::string id = directory().BackendId();
+  const std::shared_ptr<const MembershipView> view = members_->View(),
+                                              registered = members_->registered().View();
+  const auto is_outdated = [&](const Member& member) {
+    const Member* const entry = registered->Find(member.name);
+    if (member.name == members_->self() || entry == nullptr || entry->state == MemberState::kDown)
+      return false;
+    const ComparedSettings theirs = PublishedSettingsOf(member);
+    return theirs.contains("etcd") && theirs.at("etcd") != id;
+  };
+  const bool hides_id = id.empty() || std::ranges::any_of(view->members, is_outdated);
+  return ComparedSettingsOf(options_, manager_, hides_id ? "" : id);
+}
+
 absl::Status NodeParts::Ready() const {
   if (options_.client) {
     // A client has no session, but always watches the list of members.
@@ -517,6 +534,8 @@ DirectoryReport NodeParts::ReportDirectory() const {
     discovery.emplace_back(error.message());
     public_texts.discovery.push_back(ErrorKind(error));
   }
+  ComparedSettings settings = OwnSettings();
+  ComparedSettings newer_settings = TakeNewerSettings(settings);
   return {.leader = std::move(election.leader),
           .voters = election_ != nullptr ? lists.voters : std::vector<std::string>(),
           .problem = std::string(blocked.message()),
@@ -529,9 +548,10 @@ DirectoryReport NodeParts::ReportDirectory() const {
           .successors = std::move(obstacles.successors),
           .absent = std::move(absent),
           .etcd_problem = std::string(etcd.message()),
-          .settings = ComparedSettingsOf(options_, manager_, directory().BackendId()),
+          .settings = std::move(settings),
           .public_texts = std::move(public_texts),
-          .departed_ms = std::move(departed_ms)};
+          .departed_ms = std::move(departed_ms),
+          .newer_settings = std::move(newer_settings)};
 }
 
 absl::Status NodeParts::KeepRunning() {

@@ -105,6 +105,8 @@ class NodeParts {
   absl::Status EtcdProblem() const;
   // Names a member that etcd lists, but that refuses us as one of another cluster.
   absl::Status SharedPrefixProblem() const;
+  // The ComparedSettings that this member publishes.
+  std::map<std::string, std::string> OwnSettings() const;
   void StartRebalancer();
   // Keeps one Reviver for each present kind with Kind::revive.
   void UpdateRevivers();

@@ -8,6 +8,7 @@
 #include <optional>
 #include <set>
 #include <string_view>
+#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
@@ -184,8 +185,8 @@ std::optional<std::chrono::milliseconds> TimeSinceDeparture(const MemberReports&
   return time;
 }
 
-void AddDifferences(const ClusterReport& report, const MemberReports& told,
-                    std::vector<std::string>& problems) {
+std::map<std::string, internal::SettingDifference> DifferencesOf(const ClusterReport& report,
+                                                                 const MemberReports& told) {
   // Leave out the peers that the program has added, because they may belong to another cluster.
   std::set<std::string> members;
   for (const MemberReport& member : told.members)
@@ -199,13 +200,23 @@ void AddDifferences(const ClusterReport& report, const MemberReports& told,
                           !members.contains(told.members.front().member);
   for (const ReportedMember& member : report.members) members.insert(member.name);
   std::map<std::string, internal::ComparedSettings> settings;
+  internal::ComparedSettings read_once;  // by members of release 0.9
   for (const MemberReport& member : told.members) {
     if (is_outside && !is_plain(member)) continue;
-    if (members.contains(member.member) || &member == &told.members.front())
-      settings[member.member] = member.directory.settings;
+    if (!members.contains(member.member) && &member != &told.members.front()) continue;
+    const internal::DirectoryReport& directory = member.directory;
+    settings[member.member] = directory.settings;
+    settings[member.member].insert(directory.newer_settings.begin(),
+                                   directory.newer_settings.end());
+    if (!directory.public_texts.has_value())
+      read_once.insert(directory.settings.begin(), directory.settings.end());
   }
-  for (const auto& [key, text] : internal::DescribeDifferences(settings, told.is_public))
-    problems.push_back(text);
+  auto differences = internal::DescribeDifferences(settings, told.is_public);
+  for (auto& [key, difference] : differences) {
+    if (key.starts_with('/') && read_once.contains(key))
+      difference.text += "; a member of release 0.9 reads the id again only at a restart";
+  }
+  return differences;
 }
 
 void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& problems) {
@@ -320,6 +331,9 @@ void AddReportedProblems(const MemberReports& told, std::vector<std::string>& pr
 // Findings that need no action by themselves. Long polls, for example, may time out by design.
 std::vector<std::string> WarningsOf(const ClusterReport& report, const MemberReports& told) {
   std::vector<std::string> warnings;
+  for (const auto& [key, difference] : DifferencesOf(report, told)) {
+    if (difference.is_warning) warnings.push_back(difference.text);
+  }
   for (const ReportedMember& member : report.members) {
     const std::string name = internal::Quoted(member.name);
     if (member.state == "down") {
@@ -479,16 +493,14 @@ MemberReports ForPublicPage(MemberReports told) {
   for (MemberReport& member : told.members) {
     if (!member.error_kind.empty()) member.error = member.error_kind;
     internal::DirectoryReport& directory = member.directory;
-    if (!directory.public_texts.has_value()) {
-      directory.public_texts = PublicTextsByText(directory);
-      // The program's reason for not being ready may be that of its node.
-      for (std::string& problem : member.program.problems) {
-        if (!directory.problem.empty()) problem = PublicReasonByText(problem);
-      }
+    // The reason why an older member's program is not ready may be that of its node.
+    if (!directory.public_texts.has_value() && !directory.problem.empty()) {
+      for (std::string& problem : member.program.problems) problem = PublicReasonByText(problem);
     }
-    directory.problem = directory.public_texts->problem;
-    directory.etcd_problem = directory.public_texts->etcd_problem;
-    directory.discovery = directory.public_texts->discovery;
+    internal::PublicTexts texts = directory.public_texts.value_or(PublicTextsByText(directory));
+    directory.problem = std::move(texts.problem);
+    directory.etcd_problem = std::move(texts.etcd_problem);
+    directory.discovery = std::move(texts.discovery);
     for (internal::ReportedLink& link : member.links) {
       link.refused = WasRefused(link);
       link.kind = link.error = link.kind.value_or(KindOfRefusalByText(link.error));
@@ -500,7 +512,10 @@ MemberReports ForPublicPage(MemberReports told) {
 
 std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberReports& told) {
   std::vector<std::string> problems;
-  AddDifferences(report, told, problems);  // first, because they cause many of the others
+  // The differences come first, because they cause many of the other problems.
+  for (const auto& [key, difference] : DifferencesOf(report, told)) {
+    if (!difference.is_warning) problems.push_back(difference.text);
+  }
   if (!report.majority) {
     problems.emplace_back(
         "the queried node is in a minority, so it can't register names or start actors; check the "

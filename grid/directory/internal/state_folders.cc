@@ -3,7 +3,10 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <array>
 #include <boost/asio/executor_work_guard.hpp>
+#include <cerrno>
+#include <chrono>
 #include <filesystem>
 #include <mutex>
 #include <random>
@@ -12,7 +15,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "grid/base/read_file.h"
 #include "handlers/internal/resources.h"
 
 namespace grid::internal {
@@ -21,24 +23,48 @@ namespace {
 // Limit the number and the paths of the kept ids, because a member sends them to all others.
 constexpr size_t kMaxFolderIds = 8, kMaxFolderPathBytes = 255;
 
-// Returns the id in the folder's file !id, and creates that file if it is missing. The id is empty if
-// that fails, as in a read-only folder.
-std::string ReadOrMakeFolderId(const std::string& folder) {
+constexpr std::chrono::seconds kShortestRereadInterval{1};
+
+// kNotFound only if the file or its folder does not exist.
+absl::StatusOr<std::string> ReadFolderId(const std::string& path) {
+  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (file < 0 && (errno == ENOENT || errno == ENOTDIR)) return absl::NotFoundError(path);
+  if (file < 0) return absl::UnavailableError(path);
+  std::array<char, 64> id = {};
+  const ssize_t size = read(file, id.data(), id.size());
+  close(file);
+  if (size <= 0) return absl::UnavailableError(path);
+  return std::string(id.data(), static_cast<size_t>(size));
+}
+
+// Has no effect in a folder that is read-only or does not exist.
+void MakeFolderId(const std::string& path) {
+  std::random_device random;
+  const std::string id =
+      absl::StrCat(absl::Hex(uint64_t{random()} << 32 | random(), absl::kZeroPad16));
+  const std::string draft = absl::StrCat(path, ".", id);
+  const int file = open(draft.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+  if (file < 0) return;
+  const bool written = write(file, id.data(), id.size()) == std::ssize(id) && fsync(file) == 0;
+  close(file);
+  // Prefer link, which replaces no file, so that members that start at once read the same id. After
+  // a rename they agree at their next reread.
+  std::error_code ignored;
+  if (written && link(draft.c_str(), path.c_str()) != 0 && access(path.c_str(), F_OK) != 0)
+    std::filesystem::rename(draft, path, ignored);
+  unlink(draft.c_str());
+}
+
+// The errors are those of ReadFolderId.
+absl::StatusOr<StateFolder> InspectFolder(const std::string& folder, bool make_id) {
   const std::string path = folder + "/!id";
-  if (access(path.c_str(), F_OK) != 0) {
-    std::random_device random;
-    const std::string id =
-        absl::StrCat(absl::Hex(uint64_t{random()} << 32 | random(), absl::kZeroPad16));
-    const std::string draft = absl::StrCat(path, ".", id);
-    const int file = open(draft.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    // Use link, which replaces no file, so that members that start at once read the same id.
-    std::error_code ignored;
-    if (file >= 0 && write(file, id.data(), id.size()) == std::ssize(id) && fsync(file) == 0)
-      std::filesystem::create_hard_link(draft, path, ignored);
-    if (file >= 0) close(file);
-    unlink(draft.c_str());
+  absl::StatusOr<std::string> id = ReadFolderId(path);
+  if (make_id && absl::IsNotFound(id.status())) {
+    MakeFolderId(path);
+    id = ReadFolderId(path);
   }
-  return ReadFile(path, /*limit=*/64).value_or("");
+  if (!id.ok()) return id.status();
+  return StateFolder{.id = *id, .ignores_case = ReadFolderId(folder + "/!ID").value_or("") == *id};
 }
 
 struct DiskThreads {
@@ -58,6 +84,13 @@ struct DiskThreads {
   std::vector<std::thread> threads;
 };
 
+struct KnownFolder {
+  StateFolder last = {};
+  bool lacks_id = false;  // at the last reread
+  pid_t reader = 0;  // the process whose reread is in flight; a forked child has no such thread
+  std::chrono::steady_clock::time_point read_at = std::chrono::steady_clock::now();
+};
+
 // Finds a folder by NormalFolderPath, so that two spellings of its path share one entry.
 struct OpenedFolders {
   static OpenedFolders& OfProcess() {
@@ -68,8 +101,30 @@ struct OpenedFolders {
   std::mutex mutex;
   // The key includes the process id, because a forked child must start threads of its own.
   std::map<std::pair<pid_t, std::string>, std::weak_ptr<DiskThreads>> threads;
-  std::map<std::string, std::string> ids;
+  std::map<std::string, KnownFolder> known;
 };
+
+void RereadFolder(const std::string& path) {
+  OpenedFolders& opened = OpenedFolders::OfProcess();
+  std::unique_lock lock(opened.mutex);
+  KnownFolder& known = opened.known.at(path);
+  const auto threads = opened.threads.find({getpid(), path});
+  const bool in_use = threads != opened.threads.end() && !threads->second.expired();
+  // Replace an id only at the second miss, because a restore may be about to bring it back.
+  const bool make_id = in_use && known.lacks_id;
+  lock.unlock();
+  const absl::StatusOr<StateFolder> found = InspectFolder(path, make_id);
+  lock.lock();
+  known.reader = 0;
+  known.lacks_id = absl::IsNotFound(found.status());
+  if (found.ok()) {
+    known.last = *found;
+  } else if (known.lacks_id && !in_use) {
+    known.last = {};
+  } else if (known.lacks_id && make_id && !known.last.id.empty()) {
+    known.last = {.id = "missing"};
+  }
+}
 
 }  // namespace
 
@@ -87,10 +142,11 @@ absl::StatusOr<std::shared_ptr<boost::asio::io_context>> OpenStateFolder(
     known = threads;
     // Read the id without the lock, so that a hung disk delays no status report.
     lock.unlock();
-    const std::string id = ReadOrMakeFolderId(path);
+    const absl::StatusOr<StateFolder> found = InspectFolder(path, /*make_id=*/true);
     lock.lock();
-    const bool fits = opened.ids.size() < kMaxFolderIds || opened.ids.contains(path);
-    if (fits && !id.empty() && path.size() <= kMaxFolderPathBytes) opened.ids[path] = id;
+    if (opened.known.size() < kMaxFolderIds && path.size() <= kMaxFolderPathBytes)
+      opened.known.try_emplace(path);
+    if (found.ok() && opened.known.contains(path)) opened.known[path].last = *found;
   }
   return std::shared_ptr<boost::asio::io_context>(threads, &threads->io);
 }
@@ -100,10 +156,23 @@ std::string NormalFolderPath(const std::string& folder) {
   return (std::filesystem::absolute(folder, ignored) / "").lexically_normal().parent_path();
 }
 
-std::map<std::string, std::string> StateFolderIds() {
+std::map<std::string, StateFolder> StateFolders() {
   OpenedFolders& opened = OpenedFolders::OfProcess();
   const std::lock_guard lock(opened.mutex);
-  return opened.ids;
+  const auto now = std::chrono::steady_clock::now();
+  std::map<std::string, StateFolder> folders;
+  for (auto& entry : opened.known) {
+    KnownFolder& known = entry.second;
+    folders[entry.first] = known.last;
+    if (known.reader == getpid() || now < known.read_at + kShortestRereadInterval) continue;
+    known.read_at = now;
+    // Use a thread that no save needs and no destructor joins, because the mount may hang.
+    const absl::Status started = CreateThreads([&] {
+      NamedThread("grid-state-id", [path = entry.first] { RereadFolder(path); }).detach();
+    });
+    if (started.ok()) known.reader = getpid();
+  }
+  return folders;
 }
 
 }  // namespace grid::internal

@@ -12,13 +12,20 @@
 
 namespace grid::internal {
 
+struct StateFolder {
+  std::string id =
+      {};  // empty: it never had one; "missing": it has lost its id, and takes no new one
+  bool ignores_case = false;
+};
+
 // Notes the folder's id, and returns the context of the threads that wait for its disk. The last
 // owner joins them.
 absl::StatusOr<std::shared_ptr<boost::asio::io_context>> OpenStateFolder(const std::string& folder);
 // The absolute path without dots and a final slash. Symbolic links stay, because they differ by machine.
 std::string NormalFolderPath(const std::string& folder);
-// The ids of the first folders that were opened, by that path. It reads no file.
-std::map<std::string, std::string> StateFolderIds();
+// The first folders that were opened, by that path, as they were last read. It never waits for a disk,
+// but has each folder read again in the background, at most once a second.
+std::map<std::string, StateFolder> StateFolders();
 
 }  // namespace grid::internal
 

@@ -110,6 +110,16 @@ TEST_F(MisconfigurationTest, AnIntendedDifferenceIsNoProblem) {
   EXPECT_THAT(Status().out, Not(HasSubstr("differ")));
 }
 
+TEST_F(MisconfigurationTest, AMemberWithoutAccessRulesIsAWarning) {
+  WriteFile(dir_.File("rules"), "allow * *\n");
+  Start(0, token_ + Arguments{"--access-rules", dir_.File("rules")});
+  Start(1, token_);
+  EXPECT_TRUE(StatusHas("warning: members differ in whether they have access rules (no at " +
+                        members_[1].name));
+  EXPECT_TRUE(WaitUntil([&] { return Status({"--check"}).status == 0; })) << Status().out;
+  EXPECT_TRUE(PageHas("/cluster.json", "access rules (gridctl status names them)"));
+}
+
 TEST_F(MisconfigurationTest, AMemberWithoutADirectoryIsNamed) {
   Start(0, token_);
   Start(1, token_ + Arguments{"--directory", "none"});

@@ -8,16 +8,20 @@
 #include <string>
 #include <utility>
 
+#include "grid/authorization.h"
+#include "grid/base/text_cursor.h"
+#include "grid/node/compared_settings.h"
 #include "grid/testing/simulation.h"
 
 namespace grid::compared_settings_test {
 namespace {
 
-// The fewest and the most warnings with this text that a member has logged in ten minutes.
+// The fewest and the most warnings with this text that a member has logged within `time`.
 std::pair<size_t, size_t> Warnings(std::function<void(int, NodeOptions&)> adjust,
-                                   const std::string& text) {
+                                   const std::string& text,
+                                   std::chrono::seconds time = std::chrono::minutes(10)) {
   testing::Simulation simulation({.nodes = 5, .adjust = std::move(adjust)});
-  simulation.RunFor(std::chrono::minutes(10));
+  simulation.RunFor(time);
   std::pair<size_t, size_t> range(SIZE_MAX, 0);
   for (int node = 0; node < simulation.size(); ++node) {
     const size_t count = simulation.cluster().log(node).Count(text, LogLevel::kWarning);
@@ -46,6 +50,33 @@ TEST(ComparedSettings, OneMemberCanDeclareItsDifferenceAsIntended) {
     options.may_differ = {"directory"};
   };
   EXPECT_EQ(Warnings(adjust, "members differ"), kNever);
+}
+
+TEST(ComparedSettings, EachMemberNamesTheOneWithoutAccessRules_UnlessThatIsIntended) {
+  for (const bool intended : {false, true}) {
+    const auto adjust = [&](int node, NodeOptions& options) {
+      if (node != 4) {
+        options.manager.server_interceptors = {*MakeAuthorizer({{.caller = "*"}})};
+      } else if (intended) {
+        options.may_differ = {"rules"};
+      }
+    };
+    EXPECT_EQ(Warnings(adjust, "access rules (no at http://node4:9000, ", std::chrono::seconds(20)),
+              intended ? kNever : kOnceEach);
+  }
+}
+
+TEST(ComparedSettings, TheReaderOfTheLastReleaseSeesNoNewerSetting) {
+  using Settings = internal::ComparedSettings;
+  for (const Settings& older : {Settings(), Settings{{"/a) b", "1"}, {"token", "no"}}}) {
+    Settings all = older;
+    all["rules"] = "yes";
+    const std::string text = internal::SettingsText(all), closed = text + ")";
+    EXPECT_EQ(internal::PublishedSettingsOf({.attributes = {{internal::kSettingsAttribute, text}}}),
+              all);
+    internal::TextCursor cursor("settings", closed);
+    EXPECT_EQ(internal::ReadAttributes(cursor).value_or(Settings()), older);
+  }
 }
 
 }  // namespace

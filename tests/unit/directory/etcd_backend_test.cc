@@ -147,6 +147,13 @@ TEST_F(EtcdBackendTest, AnUnansweredRegistration_IsOutdatedUntilThatHasWorked) {
   }
 }
 
+TEST_F(EtcdBackendTest, ARenewalBringsTheIdOfARestoredEtcd) {
+  OpenSession(1);
+  backend_->Renew({.member = "http://a:1", .incarnation = 1}, seconds(1), [](const auto&) {});
+  Answer({200, R"({"result":{"header":{"cluster_id":"255"},"TTL":"6"}})"});
+  EXPECT_EQ(backend_->id(), "ff");
+}
+
 TEST_F(EtcdBackendTest, ALeaseThatANewerProcessHasRevoked_IsNotFoughtFor) {
   OpenSession(1);
   const auto renew = [&](const std::string& member_key) {

@@ -76,7 +76,6 @@ void EtcdBackend::Grant(const std::shared_ptr<Opening>& opening) {
                 [this, opening](absl::StatusOr<json::object> answer) {
                   if (!answer.ok()) return opening->done(answer.status());
                   opening->lease = JsonNumber(*answer, "ID");
-                  cluster_id_ = JsonNumber(JsonObject(*answer, "header"), "cluster_id");
                   ReplaceOlder(opening);
                 });
 }
@@ -498,7 +497,7 @@ void EtcdBackend::ResolveNow(Selector selector, Duration limit, Done<std::vector
 }
 
 std::string EtcdBackend::id() const {
-  const uint64_t id = cluster_id_;
+  const uint64_t id = gateway_->cluster_id();
   return id != 0 ? absl::StrCat(absl::Hex(id)) : "";
 }
 

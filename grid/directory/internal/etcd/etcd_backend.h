@@ -13,7 +13,6 @@
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_BACKEND_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_BACKEND_H_
 
-#include <atomic>
 #include <map>
 #include <memory>
 #include <optional>
@@ -89,7 +88,6 @@ class EtcdBackend final : public DirectoryBackend {
   boost::asio::io_context& io_;
   const std::shared_ptr<EtcdGateway> gateway_;
   const std::string prefix_;
-  std::atomic<uint64_t> cluster_id_{0};
   const int64_t ttl_s_;
   const Duration attempt_;
   uint64_t incarnation_ = 0;  // the one that has lease_

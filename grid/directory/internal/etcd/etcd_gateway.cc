@@ -61,6 +61,12 @@ absl::Status ErrorOfBody(std::string_view body, int http) {
   return ErrorOf({}, http);
 }
 
+// A renewal is answered as a stream, and has its header inside.
+uint64_t ClusterIdOf(const json::object& answer) {
+  const json::object& result = answer.contains("result") ? JsonObject(answer, "result") : answer;
+  return JsonNumber(JsonObject(result, "header"), "cluster_id");
+}
+
 // Whether the token is to blame: it has run out, users have changed since it was given, or there is
 // none and there are users now.
 bool NeedsNewToken(const absl::Status& status) {
@@ -188,6 +194,7 @@ void EtcdGateway::Send(HttpPost post, const json::object& body, Done done) {
         absl::StatusOr<json::object> parsed = EtcdParse(*answer);
         // What etcd answers as a stream has its error inside.
         const bool inside = parsed.ok() && !JsonObject(*parsed, "error").empty();
+        if (const uint64_t id = parsed.ok() ? ClusterIdOf(*parsed) : 0; id != 0) cluster_id_ = id;
         if (*code == 200 && !inside) return done(std::move(parsed));
         const absl::Status error =
             inside ? ErrorOf(JsonObject(*parsed, "error"), *code) : ErrorOfBody(*answer, *code);

@@ -88,6 +88,8 @@ class EtcdGateway {
     LeaveEndpoint(endpoint);
   }
   uint64_t silent_streams() const { return silent_streams_; }  // any thread
+  // The id of etcd's cluster in the latest response; 0 before the first. Any thread.
+  uint64_t cluster_id() const { return cluster_id_; }
   const EtcdOptions& options() const { return options_; }
   Clock& clock() const { return *clock_; }
 
@@ -136,6 +138,7 @@ class EtcdGateway {
   bool users_off_ = false;  // etcd has said that authentication is off
   std::map<uint64_t, std::unique_ptr<HttpExchange>> exchanges_;
   uint64_t last_exchange_ = 0;
+  std::atomic<uint64_t> cluster_id_{0};
   std::atomic<uint64_t> answers_too_large_{0};
   std::atomic<uint64_t> silent_streams_{0};
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>();

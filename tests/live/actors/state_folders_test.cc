@@ -1,0 +1,118 @@
+// The ids of state folders follow the disk. Each test runs in a process of its own, because a process
+// keeps only its first folders.
+#include "grid/directory/internal/state_folders.h"
+
+#include <fcntl.h>
+#include <gtest/gtest.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <array>
+#include <boost/asio/use_future.hpp>
+#include <cerrno>
+#include <chrono>
+#include <cstddef>
+#include <cstdlib>
+#include <filesystem>
+#include <functional>
+#include <memory>
+#include <string>
+#include <thread>
+
+#include "grid/directory/state_store.h"
+#include "grid/manager.h"
+#include "grid/node/compared_settings.h"
+#include "tests/directory/parsed_name.h"
+#include "tests/temp_dir.h"
+
+namespace grid::state_folders_test {
+namespace {
+
+namespace fs = std::filesystem;
+
+void Require(bool holds) {
+  if (!holds) std::abort();
+}
+
+void Await(const std::function<bool()>& holds) {
+  const auto end = std::chrono::steady_clock::now() + std::chrono::minutes(1);
+  for (; !holds(); std::this_thread::sleep_for(std::chrono::milliseconds(10)))
+    Require(std::chrono::steady_clock::now() < end);
+}
+
+std::string IdOf(const std::string& folder) { return internal::StateFolders()[folder].id; }
+
+void InOwnProcess(void (*body)(const std::string& folder)) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  const auto run = [body] {
+    body(test::TempDir().File("states"));
+    std::exit(0);
+  };
+  EXPECT_EXIT(run(), ::testing::ExitedWithCode(0), "");
+}
+
+TEST(StateFoldersTest, TheIdFollowsAnUnmountAndAMount) {
+  InOwnProcess([](const std::string& emptied) {
+    const std::string gone = emptied + "2";
+    const auto first = *MakeFolderStateStore(emptied), second = *MakeFolderStateStore(gone);
+    const std::string id = IdOf(emptied);
+    fs::rename(emptied, emptied + ".shared");
+    fs::create_directory(emptied);
+    fs::remove_all(gone);
+    Await([&] { return IdOf(emptied) != id && IdOf(gone) == "missing"; });
+    Require(IdOf(emptied).size() == 16 && !fs::exists(gone));
+    fs::rename(emptied + ".shared/!id", emptied + "/!id");
+    Await([&] { return IdOf(emptied) == id; });
+  });
+}
+
+TEST(StateFoldersTest, ARereadThatHangs_DelaysNoSaveAndNoExit) {
+  InOwnProcess([](const std::string& folder) {
+    auto store = *MakeFolderStateStore(folder);
+    const std::string id = IdOf(folder), pipe = folder + "/!id";
+    fs::remove(pipe);
+    Require(mkfifo(pipe.c_str(), 0600) == 0);
+    // This open succeeds once the reread has the other end, whose read then never returns.
+    Await([&] { return IdOf(folder) == id && open(pipe.c_str(), O_WRONLY | O_NONBLOCK) >= 0; });
+    Require(store->Save(N("r/k/a"), 1, "7", asio::use_future).get().ok() && IdOf(folder) == id);
+    store = nullptr;
+  });
+}
+
+TEST(StateFoldersTest, AFolderThatIgnoresLetterCaseIsAWarning) {
+  InOwnProcess([](const std::string& folder) {
+    const auto store = *MakeFolderStateStore(folder);
+    const Manager manager(ManagerOptions{.local = "http://127.0.0.1:1"});
+    Require(internal::StateFolderWarnings(manager).empty());
+    fs::create_symlink("!id", folder + "/!ID");
+    Await([&] { return internal::StateFolderWarnings(manager).size() == 1; });
+  });
+}
+
+TEST(StateFoldersTest, AFolderWithoutHardLinksGetsAnId) {
+  InOwnProcess([](const std::string& folder) {
+#ifdef SYS_link
+    constexpr unsigned kLink = SYS_link;
+#else
+    constexpr unsigned kLink = SYS_linkat;
+#endif
+    // This process's own calls of link fail, as on an SMB share.
+    std::array<sock_filter, 4> rules = {
+        {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr)),
+         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, kLink, 0, 1),
+         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM),
+         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)}};
+    const sock_fprog program{.len = rules.size(), .filter = rules.data()};
+    Require(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
+            prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0);
+    const auto store = *MakeFolderStateStore(folder);
+    Require(IdOf(folder).size() == 16 && std::distance(fs::directory_iterator(folder), {}) == 1);
+  });
+}
+
+}  // namespace
+}  // namespace grid::state_folders_test
