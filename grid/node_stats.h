@@ -2,6 +2,7 @@
 #ifndef GRID_GRID_NODE_STATS_H_
 #define GRID_GRID_NODE_STATS_H_
 
+#include <cstdint>
 #include <optional>
 
 #include "grid/actor/actor_stats.h"
@@ -23,6 +24,8 @@ struct NodeStats {
   std::optional<ActorStats> actors = {};
   std::optional<KindHostStats> kinds = {};
   std::optional<IsolatedProcessesStats> isolated = {};
+  // Gauge, of a member with a directory: the compared settings in which the members differ.
+  std::optional<uint64_t> settings_differing = {};
 };
 
 }  // namespace grid

@@ -36,6 +36,19 @@ std::string SomeOf(const std::vector<std::string>& members) {
          (named < members.size() ? absl::StrCat(" and ", members.size() - named, " more") : "");
 }
 
+std::vector<std::string> OddMembersOf(
+    const std::map<std::string, std::vector<std::string>>& groups) {
+  std::vector<std::string> odd;
+  for (const auto& group : groups) {
+    const auto is_rival = [&](const auto& other) {
+      return other.first != group.first && other.second.size() >= group.second.size();
+    };
+    if (std::ranges::any_of(groups, is_rival))
+      odd.insert(odd.end(), group.second.begin(), group.second.end());
+  }
+  return odd;
+}
+
 // `values`: which members have which value; empty if that must not be shown.
 std::string DescribeDifference(const std::string& key, const std::string& values) {
   const auto text = [&](const std::string& subject, const char* remedy, const std::string& flag) {
@@ -109,8 +122,7 @@ std::map<std::string, SettingDifference> DescribeDifferences(
     const std::map<std::string, ComparedSettings>& by_member, bool is_public) {
   std::map<std::string, std::map<std::string, std::vector<std::string>>> members_by_value;
   for (const auto& [member, settings] : by_member) {
-    for (const auto& [key, value] : settings)
-      members_by_value[key][value].push_back(Quoted(member));
+    for (const auto& [key, value] : settings) members_by_value[key][value].push_back(member);
   }
   std::map<std::string, SettingDifference> differences;
   for (const auto& [key, values] : members_by_value) {
@@ -119,12 +131,16 @@ std::map<std::string, SettingDifference> DescribeDifferences(
     const bool known = protects || key == "directory" || key == "etcd" || key.starts_with('/');
     if (values.size() < 2 || !known) continue;
     std::vector<std::string> groups;
-    for (const auto& [value, members] : values)
-      groups.push_back(absl::StrCat(Quoted(value), " at ", SomeOf(members)));
+    for (const auto& [value, members] : values) {
+      std::vector<std::string> quoted(members.size());
+      std::ranges::transform(members, quoted.begin(), Quoted);
+      groups.push_back(absl::StrCat(Quoted(value), " at ", SomeOf(quoted)));
+    }
     const bool hidden = is_public && protects;
     differences[key] = {
         .text = DescribeDifference(key, hidden ? "gridctl status names them" : SomeOf(groups)),
-        .is_warning = key == kRulesSetting};
+        .is_warning = key == kRulesSetting,
+        .odd_members = hidden ? std::vector<std::string>() : OddMembersOf(values)};
   }
   return differences;
 }
@@ -191,11 +207,14 @@ void SettingsComparison::Compare() {
   std::map<std::string, SettingDifference> differences = DescribeDifferences(by_member);
   if (std::string problem = problem_(); !problem.empty()) differences[""].text = std::move(problem);
   std::erase_if(streaks_, [&](const auto& streak) { return !differences.contains(streak.first); });
+  uint64_t differing = 0;
   for (const auto& [key, difference] : differences) {
     streaks_[key] = std::min(streaks_[key] + 1, kLastingDifference);
-    if (streaks_[key] == kLastingDifference && warnings_.Due(key, now))
-      log_->Log(LogLevel::kWarning, difference.text);
+    if (streaks_[key] < kLastingDifference) continue;
+    if (!key.empty()) ++differing;
+    if (warnings_.Due(key, now)) log_->Log(LogLevel::kWarning, difference.text);
   }
+  differing_ = differing;
   LogStateFolders(now);
 }
 

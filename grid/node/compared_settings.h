@@ -7,8 +7,10 @@
 #ifndef GRID_GRID_NODE_COMPARED_SETTINGS_H_
 #define GRID_GRID_NODE_COMPARED_SETTINGS_H_
 
+#include <atomic>
 #include <boost/asio/io_context.hpp>
 #include <chrono>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
@@ -43,6 +45,8 @@ ComparedSettings PublishedSettingsOf(const Member& member);
 struct SettingDifference {
   std::string text = {};
   bool is_warning = false;  // it does not fail `gridctl status --check`
+  // The members outside the largest group of one value; all if there is a tie. Empty if it is hidden.
+  std::vector<std::string> odd_members = {};
 };
 // One sentence for each key whose values differ. If `is_public`, none says which member is less protected.
 std::map<std::string, SettingDifference> DescribeDifferences(
@@ -59,6 +63,9 @@ class SettingsComparison final {
   SettingsComparison(boost::asio::io_context& io, const Manager& manager, Membership& members,
                      std::function<ComparedSettings()> own, std::function<std::string()> problem);
 
+  // The number of settings with a lasting difference. Any thread.
+  uint64_t differing() const { return differing_; }
+
  private:
   void Compare();
   void LogStateFolders(TimePoint now);
@@ -72,6 +79,7 @@ class SettingsComparison final {
   std::map<std::string, int>
       streaks_;  // for each difference, the comparisons in a row that found it
   std::map<std::string, std::string> folder_ids_;
+  std::atomic<uint64_t> differing_{0};
   LogLimit warnings_{std::chrono::hours(1), 64};
   LoopTimer timer_;
 };

@@ -18,6 +18,7 @@
 #include "grid/base/text_cursor.h"
 #include "grid/directory/internal/client/retry_loop.h"
 #include "grid/directory/internal/election/election_rounds.h"
+#include "grid/directory/internal/etcd/refused_writes.h"
 #include "grid/directory/internal/incarnation.h"
 #include "grid/directory/internal/server/registry_host.h"
 #include "grid/loop/io_gate.h"
@@ -411,12 +412,14 @@ std::string NodeParts::MissingSeeds() const {
 }
 
 absl::Status NodeParts::EtcdProblem() const {
-  if (!IsEtcd(options_)) return absl::OkStatus();
-  const absl::Status error = directory().RenewalError();
-  // These are about another process or an ended lease, while etcd itself works.
+  const absl::Status error = IsEtcd(options_) ? directory().RenewalError() : absl::OkStatus();
+  // These are about another process or an ended lease, while etcd itself responds.
   if (error.ok() || absl::IsAborted(error) || absl::IsFailedPrecondition(error) ||
-      error == AwaitsPredecessorError(manager_.local()))
-    return SharedPrefixProblem();
+      error == AwaitsPredecessorError(manager_.local())) {
+    const absl::Status refused = RefusedWrites::OfProcess().Error(clock_->Now());
+    return refused.ok() ? SharedPrefixProblem()
+                        : EtcdFinding("etcd refuses writes", refused.message());
+  }
   const char* const kind = MayPass(error)                     ? "etcd is unreachable"
                            : absl::IsResourceExhausted(error) ? "etcd has reached a limit"
                                                               : "etcd refuses the login";
@@ -590,6 +593,7 @@ void NodeParts::AddStats(NodeStats* stats) const {
   if (has_rebalancer_) stats->actors->rebalanced = rebalancer_->moved();
   stats->actors->revivals_waiting = revivals_waiting_;
   stats->kinds = kinds_->Stats();
+  if (comparison_ != nullptr) stats->settings_differing = comparison_->differing();
   if (processes_ != nullptr) stats->isolated = processes_->Stats();
 }
 

@@ -101,7 +101,8 @@ class NodeParts {
                          std::shared_ptr<const ProcessId> process);
   bool VoteCounts() const;
   absl::Status ReadyAsMember() const;
-  // As DirectoryReport::etcd_problem: a failing lease, or else SharedPrefixProblem. Each has its ErrorKind.
+  // As DirectoryReport::etcd_problem: a failing lease, a refused write, or else SharedPrefixProblem.
+  // Each has its ErrorKind.
   absl::Status EtcdProblem() const;
   // Names a member that etcd lists, but that refuses us as one of another cluster.
   absl::Status SharedPrefixProblem() const;

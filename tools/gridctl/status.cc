@@ -57,10 +57,11 @@ void AddStatus(CLI::App& app, Command* chosen) {
                            "repeat at this interval, such as 2s, until interrupted");
   command->add_flag("--check", flags->check,
                     "exit with 1 if there is a problem; warnings don't count");
-  AddJsonFlag(*command, &flags->json,
-              "print a JSON object: majority, members (as `gridctl members` has them, with "
-              "up_seconds, version, round_trip_us, errors, program, program_version, ready, "
-              "metrics, stuck, stuck_actors), problems, warnings, leader, voters, cluster");
+  AddJsonFlag(
+      *command, &flags->json,
+      "print a JSON object: majority, members (as `gridctl members` has them, with "
+      "up_seconds, version, round_trip_us, errors, program, program_version, ready, "
+      "metrics, stuck, stuck_actors, differs_in), problems, warnings, leader, voters, cluster");
   command->callback([=] {
     *chosen = [flags] {
       return WithClient(flags->client, [&](Client& client) { return RunStatus(client, *flags); });

@@ -369,6 +369,21 @@ bool LeaderDelays(const MemberReports& told, const std::string& member) {
   });
 }
 
+// A member is joining while the queried node's directory does not list it.
+const char* AdviceOnJoining(const MemberReports& told, const std::string& member) {
+  if (LeaderDelays(told, member)) return ", while the directory leader waits out a lease";
+  const internal::DirectoryReport queried = DirectoryOf(told);
+  const auto directory = queried.settings.find("directory");
+  if (directory == queried.settings.end() || !directory->second.starts_with("etcd"))
+    return "; if this lasts, check that the directory has a leader that lists it as a --peer";
+  const MemberReport* const own = ToldBy(told, member);
+  if (own == nullptr || own == &told.members.front() || !own->directory.etcd_problem.empty() ||
+      !queried.etcd_problem.empty())
+    return "; if this lasts, check etcd";
+  return ": the queried node does not see its names in etcd; if this lasts, check that all members "
+         "use one etcd, because separate ones can have the same id";
+}
+
 void AddReportToJson(const MemberReport& own, boost::json::object& out) {
   out["version"] = internal::Quoted(own.version);
   out["errors"] = FailedCalls(own);
@@ -525,12 +540,8 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
     const auto add = [&](const std::string& what) {
       problems.push_back(absl::StrCat(internal::Quoted(member.name), " ", what));
     };
-    if (member.state == "joining") {
-      add(LeaderDelays(told, member.name)
-              ? "is still joining, while the directory leader waits out a lease"
-              : "is still joining; if this lasts, check that the directory has a leader that lists "
-                "it as a --peer");
-    }
+    if (member.state == "joining")
+      add(absl::StrCat("is still joining", AdviceOnJoining(told, member.name)));
     if (member.state == "suspect") add("does not respond; check its process and the network");
     if (member.state == "leaving") add("is draining");
     if (member.state == "down") {
@@ -592,6 +603,10 @@ std::string ClusterStatusText(const ClusterReport& report, WallTime now,
 boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
                                       const MemberReports& told) {
   boost::json::array members = MembersToJson(report);
+  std::map<std::string, boost::json::array> differs_in;
+  for (const auto& [key, difference] : DifferencesOf(report, told)) {
+    for (const std::string& odd : difference.odd_members) differs_in[odd].emplace_back(key);
+  }
   for (size_t i = 0; i < members.size(); ++i) {
     const ReportedMember& member = report.members[i];
     boost::json::object& out = members[i].as_object();
@@ -599,6 +614,7 @@ boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
     if (const MemberReport* const own = ToldBy(told, member.name)) AddReportToJson(*own, out);
     const Reach reach = ReachOf(told, member.name);
     if (reach.round_trip.count() > 0) out["round_trip_us"] = reach.round_trip.count();
+    if (differs_in.contains(member.name)) out["differs_in"] = differs_in[member.name];
   }
   boost::json::array problems;
   for (const std::string& problem : ProblemsOf(report, told)) problems.emplace_back(problem);

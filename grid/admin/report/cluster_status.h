@@ -37,7 +37,7 @@ std::string ClusterStatusText(const internal::ClusterReport& report, WallTime no
 // directory}.
 // The members are as MembersToJson has them, with these fields where they are known: "up_seconds",
 // "version", "round_trip_us", "errors", "certificate_days", "program", "program_version", "ready",
-// "metrics", "more_metrics", "stuck" and "stuck_actors".
+// "metrics", "more_metrics", "stuck", "stuck_actors" and "differs_in".
 boost::json::object ClusterStatusJson(const internal::ClusterReport& report, WallTime now,
                                       const internal::MemberReports& told = {});
 

@@ -310,6 +310,7 @@ json::object StatsToJson(const NodeStats& node) {
   }
   Add(node.kinds, KindHostMetrics(), out);
   Add(node.isolated, IsolatedProcessesMetrics(), out);
+  if (node.settings_differing.has_value()) out["settings_differing"] = *node.settings_differing;
   return out;
 }
 
@@ -331,6 +332,12 @@ std::string StatsToPrometheus(const NodeStats& stats) {
   Add(stats.actors, out);
   Add(stats.kinds, out);
   Add(stats.isolated, out);
+  if (stats.settings_differing.has_value()) {
+    const MetricFamily family{"settings_differing", MetricKind::kGauge,
+                              "Compared settings in which the members differ"};
+    out.Begin(family);
+    out.Sample(family, {}, *stats.settings_differing);
+  }
   return out.Take();
 }
 

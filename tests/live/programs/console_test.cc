@@ -179,6 +179,23 @@ TEST_F(ConsoleTest, ShowsAbsentMembers_AndBusyOnesInAmberAfterThem) {
   EXPECT_THAT(browser_.errors(), IsEmpty());
 }
 
+TEST_F(ConsoleTest, MarksTheOddMember_AndNotThoseThatItRefuses) {
+  browser_.Open(Url());
+  ASSERT_TRUE(Until("document.querySelector('#map .member')"));
+  const std::string tones = R"js((() => {
+    cluster.members = [{name: 'a', state: 'up'}, {name: 'b', state: 'up'}, {name: 'c', state: 'up'},
+                       {name: 'd', state: 'joining', differs_in: ['directory']},
+                       {name: 'e', state: 'down'}];
+    cluster.warnings = ['e has left in good order'];
+    cluster.problems = ["a can't connect to c: no", "b can't connect to c: no"];
+    show();
+    return [...document.querySelectorAll('#map .member')]
+      .map(mark => `${mark.dataset.key} ${mark.classList[1]}`).sort().join('; ');
+  })())js";
+  EXPECT_EQ(browser_.Evaluate(tones), "a good; b good; c bad; d bad; e warn");
+  EXPECT_THAT(browser_.errors(), IsEmpty());
+}
+
 TEST_F(ConsoleTest, WrapsLongNames) {
   browser_.Open(Url(), {.width = 390});
   ASSERT_TRUE(Until("document.querySelector('#map .member') && cluster.reports.length"));

@@ -118,6 +118,7 @@ TEST_F(MisconfigurationTest, AMemberWithoutAccessRulesIsAWarning) {
                         members_[1].name));
   EXPECT_TRUE(WaitUntil([&] { return Status({"--check"}).status == 0; })) << Status().out;
   EXPECT_TRUE(PageHas("/cluster.json", "access rules (gridctl status names them)"));
+  EXPECT_TRUE(PageHas("/metrics", "\ngrid_settings_differing 1\n"));
 }
 
 TEST_F(MisconfigurationTest, AMemberWithoutADirectoryIsNamed) {

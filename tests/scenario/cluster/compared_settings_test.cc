@@ -66,6 +66,21 @@ TEST(ComparedSettings, EachMemberNamesTheOneWithoutAccessRules_UnlessThatIsInten
   }
 }
 
+TEST(ComparedSettings, AGaugeCountsTheDifferencesWhileTheyLast) {
+  testing::Simulation simulation({.nodes = 3, .adjust = [](int node, NodeOptions& options) {
+                                    if (node == 2) options.directory = "local";
+                                  }});
+  const auto differing = [&] {
+    simulation.RunFor(std::chrono::seconds(30));
+    NodeStats stats;
+    simulation.parts(0).AddStats(&stats);
+    return stats.settings_differing;
+  };
+  EXPECT_EQ(differing(), 1u);
+  simulation.Stop(2);
+  EXPECT_EQ(differing(), 0u);
+}
+
 TEST(ComparedSettings, TheReaderOfTheLastReleaseSeesNoNewerSetting) {
   using Settings = internal::ComparedSettings;
   for (const Settings& older : {Settings(), Settings{{"/a) b", "1"}, {"token", "no"}}}) {

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "grid/directory/internal/etcd/refused_writes.h"
 #include "grid/loop/io_strand.h"
 #include "grid/testing/virtual_clock.h"
 #include "tests/unit/directory/fake_http.h"
@@ -152,6 +153,32 @@ TEST_F(EtcdBackendTest, ARenewalBringsTheIdOfARestoredEtcd) {
   backend_->Renew({.member = "http://a:1", .incarnation = 1}, seconds(1), [](const auto&) {});
   Answer({200, R"({"result":{"header":{"cluster_id":"255"},"TTL":"6"}})"});
   EXPECT_EQ(backend_->id(), "ff");
+}
+
+TEST_F(EtcdBackendTest, ARefusedWriteCountsUntilItsRetrySucceeds_AndADeniedKeyForAMinute) {
+  const Said full{429, R"({"error":"etcdserver: mvcc: database space exceeded","code":8})"};
+  const Said denied{403, R"({"error":"etcdserver: permission denied","code":7})"};
+  const auto refused = [&] { return !RefusedWrites::OfProcess().Error(clock_->Now()).ok(); };
+  const auto renew_and_retry = [&](const Said& retry) {
+    backend_->Renew({.member = "http://a:1", .incarnation = 1}, seconds(1), [](const auto&) {});
+    Answer({200, R"({"result":{"TTL":"6"}})"});
+    Answer(retry);
+    testing::RunFor(io_, *clock_, seconds(40));
+    return refused();
+  };
+  IoStrand::Of(io_).DriveByThisThread();
+  OpenSession(1);
+  Register(1);
+  Answer({429, R"({"error":"grpc: received message larger than max","code":8})"});
+  EXPECT_FALSE(refused());
+  Register(2);
+  Answer(full);
+  for (int i = 0; i < 3; ++i) EXPECT_TRUE(renew_and_retry(full));
+  EXPECT_FALSE(renew_and_retry({200, "{}"}));
+  Register(3);
+  Answer(denied);
+  EXPECT_TRUE(renew_and_retry(denied));
+  EXPECT_FALSE(renew_and_retry(denied));
 }
 
 TEST_F(EtcdBackendTest, ALeaseThatANewerProcessHasRevoked_IsNotFoughtFor) {

@@ -72,6 +72,32 @@ TEST(ClusterStatusTest, ADifferenceInAccessRulesIsAWarning_WhosePublicTextNamesN
               HasSubstr(lead + "(gridctl status names them)"));
 }
 
+TEST(ClusterStatusTest, MarksTheOddMember_ButNoUnprotectedOneOnAPublicPage) {
+  internal::MemberReports told{.members = {{.member = "a"}, {.member = "b"}, {.member = "c"}}};
+  for (auto& member : told.members) member.directory.settings = {{"etcd", "1"}, {"token", "yes"}};
+  told.members[0].directory.settings["etcd"] = "2";
+  told.members[2].directory.settings["token"] = "no";
+  const auto odd = [](const internal::MemberReports& reports) {
+    const boost::json::object status = ClusterStatusJson(MembersThatReport(reports), kNow, reports);
+    std::vector<bool> marked;
+    for (const auto& member : status.at("members").as_array())
+      marked.push_back(member.as_object().contains("differs_in"));
+    return marked;
+  };
+  EXPECT_THAT(odd(told), ElementsAre(true, false, true));
+  EXPECT_THAT(odd(ForPublicPage(told)), ElementsAre(true, false, false));
+}
+
+TEST(ClusterStatusTest, NamesEtcdIfMembersWithOneIdDoNotSeeEachOthersNames) {
+  const ClusterReport report{.members = {{.name = "b", .state = "joining"}}};
+  internal::MemberReports told{.members = {{.member = "a"}, {.member = "b"}}};
+  for (auto& member : told.members)
+    member.directory.settings = {{"directory", "etcd with the prefix grid/"}, {"etcd", "1"}};
+  EXPECT_THAT(ProblemsOf(report, told), ElementsAre(HasSubstr("that all members use one etcd")));
+  told.members[1].directory.etcd_problem = "etcd is unreachable: no route";
+  EXPECT_THAT(ProblemsOf(report, told)[0], Not(HasSubstr("one etcd")));
+}
+
 TEST(ClusterStatusTest, ANodeWithoutADirectoryDiffersOnlyFromAClusterThatListsIt) {
   internal::MemberReports told = Told();
   const std::vector<std::string> usual = ProblemsOf(Report(), told);

@@ -185,6 +185,8 @@ void EtcdBackend::KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> don
                     look_at_ = gateway_->Now() + std::chrono::seconds(ttl_s_);
                     LookForSuccessor(call.member, left, [](const absl::Status&) {});
                   }
+                  gateway_->RetryRefusedWrite(MemberKey(prefix_, call.member), attempt_,
+                                              std::chrono::seconds(ttl_s_));
                   done(LeaseGrant());
                 });
 }

@@ -3,15 +3,24 @@
 #include <boost/json/serialize.hpp>
 
 #include <algorithm>
+#include <limits>
+#include <optional>
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
+#include "grid/directory/internal/etcd/etcd_keys.h"
+#include "grid/directory/internal/etcd/refused_writes.h"
 
 namespace grid::internal {
 namespace {
+
+// How long a refused write counts unless it is repeated. A key may be denied on purpose.
+constexpr std::chrono::seconds kRefusedWriteKeptFor{60};
+constexpr char kEtcdIsFull[] = "etcd has reached a limit";
 
 // What may be carried out twice. A transaction finds what it compares with changed by itself, and a
 // second lease would be nobody's.
@@ -37,10 +46,11 @@ absl::Status ErrorOf(const json::object& error, int http) {
   }
   if (code <= 0 || code > 16) return absl::UnavailableError(message);
   if (absl::StrContains(message, "database space exceeded")) {
-    return absl::ResourceExhaustedError(
+    const absl::Status full = absl::ResourceExhaustedError(
         absl::StrCat("etcd is full and refuses all writes (", text,
                      "): compact and defragment it or raise --quota-backend-bytes, then run "
                      "`etcdctl alarm disarm`"));
+    return WithErrorKind(full, kEtcdIsFull);
   }
   const auto known = static_cast<absl::StatusCode>(code);
   const bool passes = known == absl::StatusCode::kUnknown || known == absl::StatusCode::kInternal ||
@@ -59,6 +69,15 @@ absl::Status ErrorOfBody(std::string_view body, int http) {
         "use one without");
   }
   return ErrorOf({}, http);
+}
+
+// The first key that a transaction puts; empty for any other request.
+std::string WrittenKeyOf(const json::object& request) {
+  for (const json::value& step : JsonArray(request, "success")) {
+    const json::object& put = JsonObject(JsonObject(step), "request_put");
+    if (!put.empty()) return EtcdBytes(put, "key");
+  }
+  return "";
 }
 
 // A renewal is answered as a stream, and has its header inside.
@@ -140,6 +159,8 @@ EtcdGateway::EtcdGateway(boost::asio::io_context& io, std::shared_ptr<Clock> clo
       options_(std::move(options)),
       http_(std::move(http)),
       log_(std::move(log)) {}
+
+EtcdGateway::~EtcdGateway() { RefusedWrites::OfProcess().ForgetWriter(this); }
 
 void EtcdGateway::Warn(const char* line, const absl::Status& cause) {
   if (warnings_.Due(line, Now()))
@@ -251,6 +272,43 @@ struct EtcdGateway::Question {
 };
 
 void EtcdGateway::Ask(std::string target, json::object body, Duration limit, Done done) {
+  std::string key = WrittenKeyOf(body);
+  if (key.empty()) return Request(std::move(target), std::move(body), limit, std::move(done));
+  Request(std::move(target), std::move(body), limit,
+          [this, key = std::move(key),
+           done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
+            NoteWrite(std::move(key), answer.status(), kRefusedWriteKeptFor);
+            done(std::move(answer));
+          });
+}
+
+void EtcdGateway::NoteWrite(std::string key, const absl::Status& result, Duration kept_for) {
+  // Other errors pass by themselves, or concern one request, such as one that is too large.
+  const bool refused = AttachedErrorKind(result) == kEtcdIsFull || absl::IsDataLoss(result) ||
+                       absl::IsPermissionDenied(result);
+  if (!refused && !result.ok()) return;
+  if (refused) Warn("etcd refuses writes: ", result);
+  RefusedWrites::OfProcess().Note(cluster_id_, {result, std::move(key), this, Now() + kept_for});
+}
+
+// etcd checks its alarms and the user's rights also for a put whose condition fails.
+void EtcdGateway::RetryRefusedWrite(const std::string& own_key, Duration limit, Duration period) {
+  const auto refused = RefusedWrites::OfProcess().Find(cluster_id_, Now());
+  if (!refused.has_value()) return;
+  const bool denied = absl::IsPermissionDenied(refused->result);
+  if (denied && refused->writer != this) return;  // that writer may be another user
+  const std::string key = denied ? refused->key : own_key;
+  constexpr uint64_t kNoRevision = std::numeric_limits<int64_t>::max();
+  Request(
+      "/v3/kv/txn",
+      etcd::Transaction({etcd::Created(key, "", kNoRevision)}, {etcd::PutWithoutLease(key, "")}),
+      limit, [this, key, period](const absl::StatusOr<json::object>& answer) {
+        if (!absl::IsPermissionDenied(answer.status()))
+          NoteWrite(key, answer.status(), period + kRefusedWriteKeptFor);
+      });
+}
+
+void EtcdGateway::Request(std::string target, json::object body, Duration limit, Done done) {
   if (options_.user.empty())
     return Send({.target = std::move(target), .limit = limit}, body, std::move(done));
   auto question = std::make_shared<Question>(Question{.target = std::move(target),

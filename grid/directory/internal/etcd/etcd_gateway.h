@@ -53,11 +53,16 @@ class EtcdGateway {
                                                            std::shared_ptr<LogSink> log);
   EtcdGateway(boost::asio::io_context& io, std::shared_ptr<Clock> clock, EtcdOptions options,
               std::unique_ptr<HttpClient> http, std::shared_ptr<LogSink> log = NullLog());
+  ~EtcdGateway();
 
   // One request, one answer. `done` is called within `limit`, never inside this call, and not at
   // all if the gateway is destroyed before. Requests share one login for each endpoint, which
   // goes on when they have timed out.
   void Ask(std::string target, json::object body, Duration limit, Done done);
+
+  // If this etcd has refused a write (RefusedWrites), tries whether it still does, without changing a
+  // key. This user may write `own_key`. Call it at least once in each `period`.
+  void RetryRefusedWrite(const std::string& own_key, Duration limit, Duration period);
 
   // One request with any number of answers, each a line: calls `on_line` for each, then `done` with
   // the reason of the end. `limit` is for the answer's header. With `duplex`, more requests can be
@@ -112,6 +117,9 @@ class EtcdGateway {
 
   static constexpr std::chrono::seconds kFirstLoginLimit{30}, kLongestLoginLimit{120};
 
+  // Ask, without noting a write.
+  void Request(std::string target, json::object body, Duration limit, Done done);
+  void NoteWrite(std::string key, const absl::Status& result, Duration kept_for);
   void SendWithToken(const std::shared_ptr<Question>& question);
   void AwaitLogin(const std::shared_ptr<Question>& question);
   void Login(Duration connect_limit);
@@ -126,7 +134,7 @@ class EtcdGateway {
   const EtcdOptions options_;
   const std::unique_ptr<HttpClient> http_;
   const std::shared_ptr<LogSink> log_;
-  LogLimit warnings_{std::chrono::hours(1), 4};
+  LogLimit warnings_{std::chrono::hours(1), 8};
   bool behind_proxy_ = false;
   int failed_watches_ = 0;  // in a row, of the present form
   RequestTurns turns_{*clock_, options_.max_requests};
