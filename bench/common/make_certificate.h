@@ -56,8 +56,9 @@ inline CertifiedKey MakeCertificate(const CertificateRequest& request) {
   made.certificate.reset(X509_new(), X509_free);
   const CertifiedKey& issuer = request.issuer != nullptr ? *request.issuer : made;
   X509* const certificate = made.certificate.get();
-  const auto add_to_subject = [certificate](const char* field, const std::string& value) {
-    X509_NAME_add_entry_by_txt(X509_get_subject_name(certificate), field, MBSTRING_ASC,
+  const std::shared_ptr<X509_NAME> subject(X509_NAME_new(), X509_NAME_free);
+  const auto add_to_subject = [&subject](const char* field, const std::string& value) {
+    X509_NAME_add_entry_by_txt(subject.get(), field, MBSTRING_ASC,
                                reinterpret_cast<const unsigned char*>(value.c_str()), -1, -1, 0);
   };
   const auto extend = [&](int kind, const char* value) {
@@ -75,6 +76,7 @@ inline CertifiedKey MakeCertificate(const CertificateRequest& request) {
   X509_set_pubkey(certificate, made.key.get());
   add_to_subject("O", "Grid Test");
   add_to_subject("CN", request.name);
+  X509_set_subject_name(certificate, subject.get());
   X509_set_issuer_name(certificate, X509_get_subject_name(issuer.certificate.get()));
   extend(NID_basic_constraints, request.authority ? "critical,CA:TRUE" : "CA:FALSE");
   if (!request.alternative_names.empty())

@@ -87,8 +87,9 @@ OwnCertificate CheckOwnCertificate(SSL_CTX* context, const TlsOptions& options) 
 
   OwnCertificate checked{{}, WallTime::min(), WallTime::max(), WallTime::max()};
   if (!options.own_host.empty() && !ViewOf(own)->IsValidFor(options.own_host)) {
-    checked.faults[OwnCertificate::kHost] =
-        absl::StrCat("is not valid for ", options.own_host, ", so callers refuse it");
+    checked.faults[OwnCertificate::kHost] = absl::StrCat(
+        "is not valid for ", options.own_host,
+        ", so callers can't dial that name; behind a balancer, issue it for both names");
   }
   checked.faults[OwnCertificate::kPurpose] = FaultOfPurpose(own, options);
   if (!options.ca_file.empty()) {

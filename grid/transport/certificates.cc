@@ -73,7 +73,10 @@ absl::Status Trust(ssl::context& context, const TextFile* authorities, const std
   X509_STORE* const store = SSL_CTX_get_cert_store(context.native_handle());
   // An issuing CA is trusted without its root, whose other CAs then stay outside.
   X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
-  if (sk_X509_OBJECT_num(X509_STORE_get0_objects(store)) == 0) {
+  STACK_OF(X509)* const trusted = X509_STORE_get1_all_certs(store);
+  const int count = sk_X509_num(trusted);
+  sk_X509_pop_free(trusted, X509_free);
+  if (count <= 0) {
     return FileError("ca_file", path, "there is no certificate in it (PEM)");
   }
   return ec ? FileError("ca_file", path, ec.message()) : absl::OkStatus();

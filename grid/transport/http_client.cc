@@ -32,6 +32,7 @@
 #include "grid/transport/spawn.h"
 #include "grid/transport/tcp_connector.h"
 #include "grid/transport/tls_client.h"
+#include "handlers/internal/status_text.h"
 
 namespace grid::internal {
 namespace {
@@ -158,8 +159,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
   asio::awaitable<void> Run() {
     absl::StatusOr<int> code = co_await Talk();
     if (!code.ok()) {
-      code = absl::Status(code.status().code(),
-                          absl::StrCat(post_.origin, ": ", code.status().message()));
+      code = WithText(code.status(), absl::StrCat(post_.origin, ": ", code.status().message()));
     }
     Finish(std::move(code));
   }
@@ -216,14 +216,14 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
     const std::string text =
         HeaderText(request.base()) + (post_.duplex ? Chunk(post_.body) : post_.body);
     const error_code unwritten = co_await channel_->WriteAll(text);
-    if (unwritten) co_return Failed("writing", unwritten);
+    if (unwritten) co_return NoHttpResponse("writing", unwritten);
 
     beast::flat_buffer buffer(4 * kPartBytes);
     http::response_parser<http::buffer_body> parser;
     parser.body_limit(boost::none);
     const error_code unread = co_await ReadHttp(*channel_, buffer, parser, HttpPart::kHeader);
     answered_ = parser.got_some();
-    if (unread) co_return Failed("reading", unread);
+    if (unread) co_return NoHttpResponse("reading", unread);
     if (post_.on_field != nullptr && done_ != nullptr) {
       for (const auto& field : parser.get()) post_.on_field(field.name_string(), field.value());
     }
@@ -248,6 +248,12 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
 
   static absl::Status Failed(std::string_view step, const error_code& ec) {
     return absl::UnavailableError(absl::StrCat(Piece(step), ": ", ec.message()));
+  }
+
+  static absl::Status NoHttpResponse(std::string_view step, const error_code& ec) {
+    absl::Status error = Failed(step, ec);
+    error.SetPayload(kNoHttpResponsePayload, {});
+    return error;
   }
 
   void OnTimeout() {

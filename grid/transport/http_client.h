@@ -53,6 +53,11 @@ struct HttpPost {
   Duration connect_limit = {};
 };
 
+namespace internal {
+// Marks the error of an exchange whose server has accepted the connection, and then sent no HTTP.
+inline constexpr char kNoHttpResponsePayload[] = "grid/no-http-response";
+}  // namespace internal
+
 struct HttpLimits {
   // Idle connections to keep; 0: each exchange opens its own.
   size_t max_idle = 8;

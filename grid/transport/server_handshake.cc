@@ -3,8 +3,10 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <poll.h>
+#include <sys/socket.h>
 
 #include <algorithm>
+#include <array>
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/ssl/error.hpp>
@@ -19,6 +21,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <tuple>
 #include <utility>
 
@@ -27,6 +30,7 @@
 #include "grid/base/text.h"
 #include "grid/transport/http_io.h"
 #include "grid/transport/plain_request.h"
+#include "grid/transport/proxy_header.h"
 #include "grid/transport/spawn.h"
 #include "grid/transport/unix_socket.h"
 #include "grid/transport/websocket_transport.h"
@@ -178,6 +182,15 @@ asio::awaitable<bool> ServerHandshake::HandshakeTls() {
     Refuse(HttpRefusal::kTls, "closed before the handshake");
     co_return false;
   }
+  // Look at the first bytes now, because a failed handshake does not return them.
+  co_await channel_->socket().async_wait(Channel::Socket::wait_read, kTuple);
+  if (over_) co_return false;
+  std::array<char, 12> first = {};
+  const ssize_t peeked = recv(closed.fd, first.data(), first.size(), MSG_PEEK | MSG_DONTWAIT);
+  if (peeked > 0 && BeginsWithProxyHeader({first.data(), static_cast<size_t>(peeked)})) {
+    Refuse(HttpRefusal::kTls, kProxyHeaderRefusal);
+    co_return false;
+  }
   const auto [ec] =
       co_await channel_->tls()->async_handshake(asio::ssl::stream_base::server, kTuple);
   const int reason = ERR_GET_REASON(static_cast<unsigned long>(ec.value()));
@@ -205,10 +218,10 @@ asio::awaitable<std::optional<HttpRequest>> ServerHandshake::ReadRequest() {
   // A named object: g++ 12 destroys a temporary in a co_await expression twice.
   std::optional<Refusal> refusal = AnswerTo(ec);
   constexpr char kTlsHandshakeRecord = 0x16;
-  if (refusal.has_value() && buffer_.size() > 0 &&
-      *static_cast<const char*>(buffer_.data().data()) == kTlsHandshakeRecord) {
+  const std::string_view received(static_cast<const char*>(buffer_.data().data()), buffer_.size());
+  if (refusal.has_value() && received.starts_with(kTlsHandshakeRecord))
     refusal->text = "this port does not speak TLS; use http://";
-  }
+  if (refusal.has_value() && BeginsWithProxyHeader(received)) refusal->text = kProxyHeaderRefusal;
   if (refusal.has_value()) {
     co_await Answer(*refusal);
   } else {

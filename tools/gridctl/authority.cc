@@ -111,11 +111,14 @@ absl::StatusOr<Certificate> MakeCertificate(const fs::path& path, const Certific
   X509* const x509 = made.get();
   X509* const issuer = signer.certificate != nullptr ? signer.certificate : x509;
   const std::string name = order.common_name.substr(0, kMaxCommonName);
-  bool ok = x509 != nullptr && X509_set_version(x509, X509_VERSION_3) == 1 &&
+  const std::unique_ptr<X509_NAME, decltype(&X509_NAME_free)> subject(X509_NAME_new(),
+                                                                      &X509_NAME_free);
+  bool ok = x509 != nullptr && subject != nullptr && X509_set_version(x509, X509_VERSION_3) == 1 &&
             SetSerialAndValidity(x509, order.days) &&
-            X509_NAME_add_entry_by_txt(X509_get_subject_name(x509), "CN", MBSTRING_UTF8,
+            X509_NAME_add_entry_by_txt(subject.get(), "CN", MBSTRING_UTF8,
                                        reinterpret_cast<const unsigned char*>(name.c_str()), -1, -1,
                                        0) == 1 &&
+            X509_set_subject_name(x509, subject.get()) == 1 &&
             X509_set_issuer_name(x509, X509_get_subject_name(issuer)) == 1 &&
             X509_set_pubkey(x509, key.get()) == 1;
   X509V3_CTX context = {};

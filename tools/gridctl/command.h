@@ -36,6 +36,7 @@ void AddCompletion(CLI::App& app, Command* chosen);
 void AddContext(CLI::App& app, Command* chosen);
 void AddShell(CLI::App& app, Command* chosen);
 void AddStatus(CLI::App& app, Command* chosen);
+void AddHealth(CLI::App& app, Command* chosen);
 void AddHandlers(CLI::App& app, Command* chosen);
 void AddTop(CLI::App& app, Command* chosen);
 void AddCalls(CLI::App& app, Command* chosen);

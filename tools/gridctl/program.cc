@@ -17,6 +17,7 @@ std::unique_ptr<CLI::App> MakeParser(Command* chosen) {
   AddBench(app, chosen);
   AddConformance(app, chosen);
   AddStatus(app, chosen);
+  AddHealth(app, chosen);
   AddHandlers(app, chosen);
   AddTop(app, chosen);
   AddCalls(app, chosen);

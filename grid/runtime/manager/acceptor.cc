@@ -13,6 +13,7 @@
 #include "grid/runtime/manager/incoming.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/transport/adopter.h"
+#include "grid/transport/proxy_header.h"
 
 namespace grid::internal {
 namespace {
@@ -125,7 +126,8 @@ ListenRequest Acceptor::NewListenRequest() {
     if (self == nullptr) return;
     self->CountRefused(RefusalName(refusal));
     const std::string line = absl::StrCat("refused a connection: ", Piece(detail));
-    if (refusal != HttpRefusal::kBadToken && refusal != HttpRefusal::kBadOrigin) {
+    if (refusal != HttpRefusal::kBadToken && refusal != HttpRefusal::kBadOrigin &&
+        !detail.ends_with(kProxyHeaderRefusal)) {
       return self->context_.Log(LogLevel::kDebug, line);
     }
     const size_t end_of_address = std::min(detail.find(": "), detail.size());

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <cstdint>
 #include <filesystem>
 #include <memory>
 #include <string>
@@ -182,6 +183,27 @@ TEST_F(MisconfigurationTest, EtcdsErrorIsInTheStatus_AndItsKindInReadyz_UntilItI
   EXPECT_THAT(Status().out, Not(HasSubstr("etcd")));
 }
 
+TEST_F(MisconfigurationTest, AnEtcdWithTlsIsNamed_AndSoIsItsUnknownAuthority) {
+  TestCertificates authority("etcd");
+  const CertificateFiles files = authority.Issue("server", "IP:127.0.0.1");
+  const EtcdProcess etcd({"--cert-file", files.certificate, "--key-file", files.key}, "https");
+  Start(0, {"--directory", "etcd://" + etcd.address()}, /*lists_all=*/false);
+  EXPECT_TRUE(StatusHas("use etcds://")) << Status().out;
+  members_[0].process = nullptr;
+  Start(0, {"--directory", "etcds://" + etcd.address()}, /*lists_all=*/false);
+  EXPECT_TRUE(PageHas("/readyz", "etcd's certificate is not trusted")) << Status().out;
+}
+
+TEST_F(MisconfigurationTest, HealthFollowsTheAdminPort) {
+  const Arguments health = {kGridctl, "health", members_[0].admin, "--timeout", "1m"};
+  EXPECT_EQ(RunProgram(health).status, 1);
+  Start(0, {"--join", members_[1].name}, /*lists_all=*/false);
+  EXPECT_EQ(RunProgram(health).out, "ok\n");
+  const Result ready = RunProgram(health + Arguments{"--ready"});
+  EXPECT_EQ(ready.status, 1);
+  EXPECT_THAT(ready.err, HasSubstr("not ready: "));
+}
+
 TEST_F(MisconfigurationTest, AnotherEtcdOrPrefixIsNamed) {
   const EtcdProcess one, other;
   Start(0, {"--directory", "etcd://" + one.address()});
@@ -208,6 +230,24 @@ TEST_F(MisconfigurationTest, AClientThatCannotDialTheLeaderSaysSo) {
   ASSERT_TRUE(WaitUntil([&] { return Page("/readyz") == "ready\n"; }));
   EXPECT_THAT(RunProgram({kGridctl, "names", "--remote", members_[1].name, "--timeout", "3s"}).err,
               HasSubstr("can't reach the directory leader " + members_[0].name));
+}
+
+TEST_F(MisconfigurationTest, AHeaderOfTheProxyProtocolIsNamed_WithAndWithoutTls) {
+  TestCertificates authority("grid");
+  const CertificateFiles files = authority.Issue("server", "IP:127.0.0.1");
+  const Arguments tls = {"--tls-cert", files.certificate, "--tls-key", files.key};
+  for (const std::string& header : {std::string("PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n"),
+                                    std::string("\r\n\r\n\0\r\nQUIT\n\x20\0\0\0", 16)}) {
+    for (const bool secure : {false, true}) {
+      const uint16_t port = FreePort();
+      const std::string name = absl::StrCat(secure ? "https" : "http", "://127.0.0.1:", port);
+      const auto node = StartNode(Arguments{"--local", name, "--directory", "none"} +
+                                  (secure ? tls : Arguments()));
+      RawSocket socket(port);
+      socket.Send(header + UpgradeRequest());
+      EXPECT_TRUE(node->WaitForStderr("PROXY protocol", kLimit)) << node->err();
+    }
+  }
 }
 
 TEST(LoopbackName, WarnsUnlessItIsLocalhostOrAnAddressIsGiven) {

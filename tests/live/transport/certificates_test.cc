@@ -93,7 +93,9 @@ TEST_F(CertificatesTest, AFaultThatIsThereAtTheStartIsAWarning_AndBlocksNoRenewa
   const CertificateFiles files = authority_.Issue("node", "DNS:elsewhere");
   const Opened opened = Open(files);
   ASSERT_TRUE(opened.ok()) << opened.status();
-  EXPECT_EQ(log_->Count("is not valid for localhost", LogLevel::kWarning), 1u);
+  EXPECT_EQ(log_->Count("is not valid for localhost, so callers can't dial that name",
+                        LogLevel::kWarning),
+            1u);
   const long first = Serial(**opened);
   authority_.Issue("node", "DNS:elsewhere,DNS:more");
   clock_->Advance(seconds(1));

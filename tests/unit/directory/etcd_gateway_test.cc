@@ -189,6 +189,16 @@ TEST_F(EtcdGatewayTest, ACertificateWithACommonName_IsNamedAsTheCause) {
   EXPECT_THAT(std::string(refused.message()), HasSubstr("common name (CN): use one without"));
 }
 
+TEST_F(EtcdGatewayTest, ADeniedKeyIsNamed) {
+  gateway_->Ask(kRange, {{"key", EtcdBase64("grid/shop")}}, seconds(5), [this](const auto& answer) {
+    EXPECT_EQ(answer.status().message(), "etcd: permission denied for grid/shop");
+    results_.push_back(answer.status().code());
+  });
+  RespondTo(0, kToken);
+  RespondTo(1, {403, R"({"error":"permission denied","code":7})"});
+  EXPECT_THAT(results_, ElementsAre(absl::StatusCode::kPermissionDenied));
+}
+
 TEST_F(EtcdGatewayTest, AWatchAsksForAMemberThatHasALeader) {
   std::string why;
   const auto stream = gateway_->Open(

@@ -22,4 +22,5 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 # A number, because Kubernetes cannot check runAsNonRoot for a name.
 USER 65532:65532
 EXPOSE 7420 7421
+# No HEALTHCHECK, because --admin is optional. With it, use `gridctl health HOST:PORT`.
 ENTRYPOINT ["gridnode"]

@@ -21,6 +21,8 @@ services:
   grid-1:
     <<: *member
     ports: ["127.0.0.1:7421:7421"]
+    healthcheck:
+      test: [CMD, gridctl, health, "grid-1:7421"]
     command:
       - --cluster=shop
       - --local=grid-1:7420
@@ -32,6 +34,8 @@ services:
   grid-2:
     <<: *member
     ports: ["127.0.0.1:7422:7421"]
+    healthcheck:
+      test: [CMD, gridctl, health, "grid-2:7421"]
     command:
       - --cluster=shop
       - --local=grid-2:7420
@@ -43,6 +47,8 @@ services:
   grid-3:
     <<: *member
     ports: ["127.0.0.1:7423:7421"]
+    healthcheck:
+      test: [CMD, gridctl, health, "grid-3:7421"]
     command:
       - --cluster=shop
       - --local=grid-3:7420

@@ -1,19 +1,23 @@
 #include "grid/directory/internal/etcd/etcd_gateway.h"
 
-#include <boost/json/serialize.hpp>
-
 #include <algorithm>
+#include <boost/json/serialize.hpp>
 #include <limits>
 #include <optional>
+#include <set>
+
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
+#include "grid/base/text_cursor.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
 #include "grid/directory/internal/etcd/refused_writes.h"
+#include "handlers/internal/status_text.h"
 
 namespace grid::internal {
 namespace {
@@ -78,6 +82,27 @@ std::string WrittenKeyOf(const json::object& request) {
     if (!put.empty()) return EtcdBytes(put, "key");
   }
   return "";
+}
+
+void CollectEtcdKeys(const json::value& part, std::set<std::string>& keys) {
+  constexpr size_t kMaxNamedKeys = 6;
+  if (const json::array* const steps = part.if_array()) {
+    for (const json::value& step : *steps) CollectEtcdKeys(step, keys);
+  } else if (const json::object* const fields = part.if_object()) {
+    if (fields->contains("key") && keys.size() < kMaxNamedKeys)
+      keys.insert(Quoted(EtcdBytes(*fields, "key")));
+    for (const auto& field : *fields) CollectEtcdKeys(field.value(), keys);
+  }
+}
+
+// etcd does not say which key of a request it denies.
+absl::Status WithDeniedKeys(const absl::Status& denial, const json::object& request) {
+  std::set<std::string> keys;
+  CollectEtcdKeys(request, keys);
+  if (keys.empty()) return denial;
+  const std::string text = absl::StrCat(
+      denial.message(), keys.size() > 1 ? " for one of " : " for ", absl::StrJoin(keys, ", "));
+  return WithErrorKind(WithText(denial, text), "etcd denies access to a key");
 }
 
 // A renewal is answered as a stream, and has its header inside.
@@ -186,6 +211,13 @@ void EtcdGateway::OnWatchStart(bool duplex, bool started) {
       "is in between, turn off its buffering of responses (nginx: proxy_buffering off)");
 }
 
+absl::Status EtcdGateway::WithTlsHint(const absl::Status& error, size_t endpoint) const {
+  if (cluster_id_ != 0 || options_.endpoints[endpoint].starts_with("https://")) return error;
+  return WithText(error,
+                  absl::StrCat(error.message(),
+                               "; if etcd speaks TLS, use etcds:// (https:// in EtcdOptions)"));
+}
+
 void EtcdGateway::Send(HttpPost post, const json::object& body, Done done) {
   const uint64_t number = ++last_exchange_;
   const auto answer = std::make_shared<std::string>();
@@ -205,7 +237,10 @@ void EtcdGateway::Send(HttpPost post, const json::object& body, Done done) {
         exchanges_.erase(number);
         if (!code.ok()) {
           LeaveEndpoint(endpoint);
-          return done(code.status());
+          if (absl::IsUnauthenticated(code.status()))
+            return done(WithErrorKind(code.status(), "etcd's certificate is not trusted"));
+          const bool no_http = code.status().GetPayload(kNoHttpResponsePayload).has_value();
+          return done(no_http ? WithTlsHint(code.status(), endpoint) : code.status());
         }
         if (answer->size() > options_.max_answer_bytes) {
           ++answers_too_large_;
@@ -221,7 +256,9 @@ void EtcdGateway::Send(HttpPost post, const json::object& body, Done done) {
             inside ? ErrorOf(JsonObject(*parsed, "error"), *code) : ErrorOfBody(*answer, *code);
         // Another member may have a leader, or be no learner.
         if (absl::IsUnavailable(error)) LeaveEndpoint(endpoint);
-        done(error);
+        done(*code == 400 && !parsed.ok() && absl::IsUnavailable(error)
+                 ? WithTlsHint(error, endpoint)
+                 : error);
       });
 }
 
@@ -322,6 +359,8 @@ void EtcdGateway::SendWithToken(const std::shared_ptr<Question>& question) {
   if (token_.empty() && !users_off_) return AwaitLogin(question);
   Send({.target = question->target, .authorization = token_, .limit = question->deadline - Now()},
        question->body, [this, question, sent = token_](absl::StatusOr<json::object> answer) {
+         if (absl::IsPermissionDenied(answer.status()))
+           return question->done(WithDeniedKeys(answer.status(), question->body));
          if (!NeedsNewToken(answer.status())) return question->done(std::move(answer));
          if (sent == token_) {  // otherwise another request has already replaced it
            token_.clear();

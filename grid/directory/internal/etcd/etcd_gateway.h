@@ -126,6 +126,8 @@ class EtcdGateway {
   // Takes the token from the response to a login, or returns why there is none.
   absl::Status TakeToken(const absl::StatusOr<json::object>& answer);
   void ResumeWaiters(size_t endpoint, const absl::Status& login);
+  // For an error that plain HTTP causes at a port with TLS. No effect once etcd has responded.
+  absl::Status WithTlsHint(const absl::Status& error, size_t endpoint) const;
   // Sends `body` to the present endpoint.
   void Send(HttpPost post, const json::object& body, Done done);
 

@@ -1,0 +1,74 @@
+// gridctl health: a container's health check, for an image without curl.
+#include <CLI/CLI.hpp>
+#include <boost/asio/io_context.hpp>
+#include <chrono>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "grid/admin/settings/command_line.h"
+#include "grid/base/clock.h"
+#include "grid/base/escape.h"
+#include "grid/base/host_url.h"
+#include "grid/loop/io_strand.h"
+#include "grid/transport/http_client.h"
+#include "tools/gridctl/command.h"
+#include "tools/gridctl/output.h"
+
+namespace grid::tools {
+namespace {
+
+struct HealthFlags {
+  std::string admin;
+  bool ready = false;
+  std::chrono::milliseconds timeout{3'000};
+};
+
+int RunHealth(const HealthFlags& flags) {
+  constexpr size_t kMaxShownBytes = 1'000;
+  const absl::StatusOr<std::string> origin = HostName(flags.admin);
+  if (!origin.ok()) return Fail(origin.status());
+  boost::asio::io_context io;
+  const auto client = MakeHttpClient(io, RealClock(), {});
+  if (!client.ok()) return Fail(client.status());
+  std::unique_ptr<HttpExchange> exchange;
+  absl::StatusOr<int> code;
+  std::string body;
+  PostTo(io, [&] {
+    exchange = (*client)->Post(
+        {.origin = *origin,
+         .target = flags.ready ? "/readyz" : "/healthz",
+         .limit = flags.timeout,
+         .method = "GET"},
+        [&](std::string_view part) { body.append(part.substr(0, kMaxShownBytes - body.size())); },
+        [&](absl::StatusOr<int> result) {
+          code = std::move(result);
+          exchange = nullptr;
+        });
+  });
+  io.run();
+  if (!code.ok()) return Fail(code.status());
+  absl::StripTrailingAsciiWhitespace(&body);
+  body = internal::Escaped(body);
+  if (*code != 200) return Fail(absl::UnavailableError(absl::StrCat("HTTP ", *code, ": ", body)));
+  return PrintLine(body) ? 0 : CantWrite();
+}
+
+}  // namespace
+
+void AddHealth(CLI::App& app, Command* chosen) {
+  CLI::App* command = app.add_subcommand("health", "check one node through its admin port");
+  command->footer(
+      "Exits with 0 if /healthz responds with 200, and otherwise with 1. It needs no credentials.");
+  auto flags = std::make_shared<HealthFlags>();
+  command->add_option("address", flags->admin, "HOST:PORT of the node's --admin")->required();
+  command->add_flag("--ready", flags->ready, "check /readyz instead");
+  admin::AddDurationOption(*command, "--timeout", &flags->timeout,
+                           "how long to wait for the response; 3s by default");
+  command->callback([=] { *chosen = [flags] { return RunHealth(*flags); }; });
+}
+
+}  // namespace grid::tools
