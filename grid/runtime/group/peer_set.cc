@@ -248,10 +248,10 @@ void PeerSet::UpdateRotation(GroupSubroute& subroute, bool with_probes) {
   if (changed) subroute.rotation.Assign(subroute.endpoints);
 }
 
-// Null if each untried peer is avoided.
+// `usual`: where a call would go. It is the result if each untried peer is avoided.
 std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
     GroupSubroute& subroute, const Rotation<GroupEndpoint>::Endpoints& among, Routing::Mode mode,
-    uint64_t start, Tried tried, HandlerId handler) {
+    const std::shared_ptr<GroupEndpoint>& usual, Tried tried, HandlerId handler) {
   const PeerHealth::Position at = {core_->context().clock->Now(), subroute.turn};
   std::vector<const std::shared_ptr<GroupEndpoint>*> usable;
   usable.reserve(among.size());
@@ -266,10 +266,11 @@ std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
     if (!endpoint->left && !avoided && !Rotation<GroupEndpoint>::Among(tried, endpoint))
       usable.push_back(&endpoint);
   }
-  if (usable.empty()) return nullptr;
-  if (mode == Routing::Mode::kRandom) start = RandomOf(seed_ + ++random_streams_ * kRandomStep);
-  std::rotate(usable.begin(), usable.begin() + static_cast<ptrdiff_t>(start % usable.size()),
-              usable.end());
+  if (usable.empty()) return usual;
+  auto first = std::ranges::find_if(usable, [&](const auto* one) { return *one == usual; });
+  if (first == usable.end())
+    first = usable.begin() + static_cast<ptrdiff_t>(diverted_streams_++ % usable.size());
+  std::rotate(usable.begin(), first, usable.end());
   if (mode != Routing::Mode::kLeastOutstanding) return *usable.front();
   const auto load = [&](const std::shared_ptr<GroupEndpoint>* endpoint) {
     const GroupMember& member = *(*endpoint)->member;
@@ -304,18 +305,19 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
                                                                : RandomOf(++later_attempts_)};
   const bool by_streams = stream != nullptr && routing.mode() != Routing::Mode::kHash &&
                           routing.mode() != Routing::Mode::kLocalFirst;
-  const auto pick = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    if (by_streams) {
-      const uint64_t start = view != nullptr && tried.empty() ? 0 : *cursor.turn;
-      auto best = PickForStream(*subroute, view != nullptr ? in_view : subroute->endpoints,
-                                routing.mode(), start, tried, *stream);
-      if (best != nullptr) return best;
-    }
+  const auto pick_for_call = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (view == nullptr) return subroute->rotation.Pick(routing, cursor, tried);
     Rotation<GroupEndpoint> rotation(seed_ + *cursor.turn * kRandomStep);
     rotation.Assign(in_view);
     Rotation<GroupEndpoint>::Cursor start{.turn = tried.empty() ? 0 : *cursor.turn};
     return rotation.Pick(routing, start, tried);
+  };
+  std::shared_ptr<GroupEndpoint> usual;
+  const auto pick = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (!by_streams) return pick_for_call();
+    usual = pick_for_call();
+    return PickForStream(*subroute, view != nullptr ? in_view : subroute->endpoints, routing.mode(),
+                         usual, tried, *stream);
   };
   std::shared_ptr<GroupEndpoint> endpoint = pick();
   // No call fails at a stalled connection for a long time, so Report would not find it.
@@ -332,7 +334,8 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
                                                     RandomOf(++later_attempts_) >> 1, tried);
   }
   if (endpoint == nullptr) return {};
-  if (tried.empty()) endpoint->last_turn = subroute->turn;
+  // A stream takes its usual peer's turn wherever it goes, so that the calls on a view don't go there instead.
+  if (tried.empty()) (usual != nullptr ? usual : endpoint)->last_turn = subroute->turn;
   ChosenPeer chosen = Choose(subroute, std::move(endpoint));
   if (stream != nullptr) BeginStream(chosen, *stream, /*may_probe=*/by_streams && tried.empty());
   chosen.probe = stream == nullptr && chosen.endpoint->health.avoided() && !chosen.endpoint->left;

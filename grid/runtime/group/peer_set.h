@@ -180,8 +180,9 @@ class PeerSet {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::shared_ptr<GroupEndpoint> PickForStream(GroupSubroute& subroute,
                                                const Rotation<GroupEndpoint>::Endpoints& among,
-                                               Routing::Mode mode, uint64_t start, Tried tried,
-                                               HandlerId handler)
+                                               Routing::Mode mode,
+                                               const std::shared_ptr<GroupEndpoint>& usual,
+                                               Tried tried, HandlerId handler)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void BeginStream(ChosenPeer& to, HandlerId handler, bool may_probe)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -202,7 +203,7 @@ class PeerSet {
   uint64_t subroutes_made_ ABSL_GUARDED_BY(mutex_) = 0;
   std::map<HandlerId, HedgeDelay> hedge_delays_ ABSL_GUARDED_BY(mutex_);
   uint64_t later_attempts_ ABSL_GUARDED_BY(mutex_) = 0;
-  uint64_t random_streams_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint64_t diverted_streams_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t hedgeable_ ABSL_GUARDED_BY(mutex_) = 0;  // calls
   PeerGroupStats stats_ ABSL_GUARDED_BY(mutex_);
 

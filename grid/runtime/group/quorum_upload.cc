@@ -29,10 +29,13 @@ const absl::Status& TooFewTargetsError() {
 QuorumUpload::QuorumUpload(std::shared_ptr<PeerSet> set, const Terms& terms,
                            FanOut::ResultCallback on_result)
     : set_(std::move(set)),
+      handler_name_(terms.handler.name()),
       terms_(terms),
       on_result_(std::move(on_result)),
       rules_(terms.size.all, terms.size.needed, terms.max_backlog, context().clock->Now()),
-      targets_(terms.size.all) {}
+      targets_(terms.size.all) {
+  terms_.handler = terms.handler.Named(handler_name_);
+}
 
 ManagerContext& QuorumUpload::context() const { return set_->core()->context(); }
 absl::Status QuorumUpload::CheckMayBlock() const { return context().loops->CheckMayBlock(); }

@@ -106,7 +106,8 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
   void OnRestExpired();
 
   const std::shared_ptr<PeerSet> set_;
-  const Terms terms_;
+  const std::string handler_name_;  // the program's may be gone when the last stream ends
+  Terms terms_;
   const FanOut::ResultCallback on_result_;
   // Constant after Open.
   bool has_deadline_ = false;

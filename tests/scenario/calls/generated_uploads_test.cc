@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -160,7 +161,7 @@ class UploadRun {
     const Duration timeout = random_.OneIn(3) ? 200ms + AnyTime(5s) : 1min;
     TimePoint progress = cluster_->Now();
     while (object.written < chunks) {
-      if (pause > 0s) (co_await Sleep(pause)).IgnoreError();
+      if (pause > 0s) std::ignore = co_await Sleep(pause);
       if (stops_ || (object.written == cancels_at && random_.OneIn(2)))
         co_return absl::AbortedError("dropped");
       if (object.written == cancels_at) upload.Cancel();

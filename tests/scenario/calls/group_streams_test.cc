@@ -100,6 +100,19 @@ TEST_F(GroupStreamsTest, AvoidAFailingPeerUntilItRecovers_WhileCallsDoNot) {
   EXPECT_THAT(Streams(group_->Any(), 30), Each(10));
 }
 
+TEST_F(GroupStreamsTest, DoNotSteerTheCallsOfAViewToThePeerThatTheyAvoid) {
+  MakeStreamsAvoid(1);
+  replicas_[1].streams_end = absl::DataLossError("bad sector");
+  const auto all = group_->View({Name(0), Name(1), Name(2)}).value();
+  const AnyPeer view = all.Any(Routing::RoundRobin());
+  int calls = 0;
+  for (int i = 0; i < 30; ++i) {
+    Streams(view, 3);
+    calls += Calls(view, 1)[1];
+  }
+  EXPECT_EQ(calls, 10);
+}
+
 TEST_F(GroupStreamsTest, AvoidAPeerThatCallsAvoid) {
   replicas_[2].calls_end = absl::InternalError("broken");
   ASSERT_EQ(Calls(group_->Any(), 12)[2], 3);
