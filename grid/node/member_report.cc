@@ -15,6 +15,7 @@
 
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/base/error_kind.h"
+#include "grid/directory/internal/etcd/refused_writes.h"
 #include "grid/node/compared_settings.h"
 #include "grid/runtime/link/handler_calls.h"
 #include "grid/runtime/manager/manager_core.h"
@@ -192,6 +193,9 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
                       .cluster = CoreAccess::Of(manager)->context().options.cluster,
                       .program = {.warnings = StateFolderWarnings(manager)},
                       .blocked_io_threads = stats.blocked_io_threads};
+  if (absl::IsPermissionDenied(
+          RefusedWrites::OfProcess().Error(CoreAccess::Of(manager)->context().clock->Now())))
+    report.program.warnings.emplace_back("may not write a key in etcd; its log names the key");
   for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
   for (const HandlerStats& of : stats.called) report.called.push_back(ToReport(of));
   for (const auto& [host, link] : stats.peers) {

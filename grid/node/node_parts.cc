@@ -417,8 +417,10 @@ absl::Status NodeParts::EtcdProblem() const {
   if (error.ok() || absl::IsAborted(error) || absl::IsFailedPrecondition(error) ||
       error == AwaitsPredecessorError(manager_.local())) {
     const absl::Status refused = RefusedWrites::OfProcess().Error(clock_->Now());
-    return refused.ok() ? SharedPrefixProblem()
-                        : EtcdFinding("etcd refuses writes", refused.message());
+    // A key may be denied on purpose, so that is only a warning of ReportOf.
+    return refused.ok() || absl::IsPermissionDenied(refused)
+               ? SharedPrefixProblem()
+               : EtcdFinding("etcd refuses writes", refused.message());
   }
   const char* const kind = MayPass(error)                     ? "etcd is unreachable"
                            : absl::IsResourceExhausted(error) ? "etcd has reached a limit"

@@ -179,7 +179,6 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
         co_await connector_.Connect(url->destination(), url->port);
     if (!socket.ok()) co_return socket.status();
     if (done_ == nullptr) co_return absl::CancelledError("cancelled");
-    if (limits_connect()) timer_.Set(deadline_);
     TlsContext tls;
     if (url->tls) {
       absl::StatusOr<TlsContext> ours = certificates_->ForDialling();
@@ -193,6 +192,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
           co_await HandshakeTlsClient(*channel_->tls(), url->host, certificates_->verify_server());
       if (!secured.ok()) co_return secured;
     }
+    if (limits_connect() && done_ != nullptr) timer_.Set(deadline_);
     co_return co_await Ask(*url);
   }
 

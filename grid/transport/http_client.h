@@ -48,7 +48,7 @@ struct HttpPost {
   // Gets each header field of the response, before its body. Must not destroy the exchange.
   std::function<void(std::string_view name, std::string_view value)> on_field = {};
   std::string method = "POST";
-  // If not 0, the exchange opens a new connection, and fails unless that takes at most this time. A
+  // If not 0, the exchange opens a new connection, and fails unless that and TLS take at most this time. A
   // request with a long `limit` then does not wait for a server that it has never reached.
   Duration connect_limit = {};
 };

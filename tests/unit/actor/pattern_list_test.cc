@@ -100,7 +100,7 @@ class PatternListTest : public RecipientsTest {
                           {{kPattern, i % 100 == 99 ? "r/**" : "r/other/**"}}, 0);
     }
     auto gateway = std::make_shared<EtcdGateway>(
-        clock_, EtcdOptions{.endpoints = {"http://a:1"}, .max_answer_bytes = max_answer_bytes},
+        io_, clock_, EtcdOptions{.endpoints = {"http://a:1"}, .max_answer_bytes = max_answer_bytes},
         std::move(http));
     DirectoryOptions options = OptionsOf("self");
     options.client = true;

@@ -173,6 +173,9 @@ TEST_F(EtcdBackendTest, ARefusedWriteCountsUntilItsRetrySucceeds_AndADeniedKeyFo
   EXPECT_FALSE(refused());
   Register(2);
   Answer(full);
+  Register(4);
+  Answer(denied);
+  EXPECT_TRUE(absl::IsResourceExhausted(RefusedWrites::OfProcess().Error(clock_->Now())));
   for (int i = 0; i < 3; ++i) EXPECT_TRUE(renew_and_retry(full));
   EXPECT_FALSE(renew_and_retry({200, "{}"}));
   Register(3);

@@ -11,11 +11,14 @@ RefusedWrites& RefusedWrites::OfProcess() {
 
 void RefusedWrites::Note(uint64_t etcd, Write write) {
   const std::lock_guard lock(mutex_);
+  const auto found = writes_.find(etcd);
   if (!write.result.ok()) {
-    writes_.insert_or_assign(etcd, std::move(write));
+    // One denied key must not hide that etcd refuses all keys.
+    const bool hides = found != writes_.end() && absl::IsPermissionDenied(write.result) &&
+                       !absl::IsPermissionDenied(found->second.result);
+    if (!hides) writes_.insert_or_assign(etcd, std::move(write));
     return;
   }
-  const auto found = writes_.find(etcd);
   if (found == writes_.end()) return;
   if (!absl::IsPermissionDenied(found->second.result) || found->second.key == write.key)
     writes_.erase(found);
