@@ -236,6 +236,12 @@ class BenchTest(unittest.TestCase):
             (self.folder / f"performance-{name}.svg").touch()
         return page
 
+    def test_upload_beside_a_hung_server_is_held_against_a_difference(self) -> None:
+        self.program("bench_grid_uploads", {"p50_us": 1e6}, {"p50_us": 4.5e6})
+        only = "upload 256 MiB.*(streams|hangs)$"
+        out = self.bench("--further", "--only", only, "--repetitions", "1", status=1).stdout
+        self.assertEqual(self.cells(out, "seconds more")[3:], ["3.50", "<= 3", "FAIL"])
+
     def test_headline_run_keeps_the_further_results(self) -> None:
         self.program("bench_default")
         page = self.copy_of_the_manuals_page()
