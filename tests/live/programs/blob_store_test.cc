@@ -127,9 +127,9 @@ TEST_F(BlobStoreTest, StreamsALargeBlobPastAFrozenReplica) {
   auto upload =
       kBlobUpload.Open(replica(0), "large", {.timeout = seconds(120), .wait_for_ready = true})
           .value();
-  // After the freeze there is more than the largest window and the backlog can take.
+  // After the freeze there is more than the replica's window and backlog can take.
   std::string data;
-  for (char fill = 'A'; fill < 'A' + 40; ++fill) {
+  for (char fill = 'A'; fill < 'A' + 32; ++fill) {
     if (fill == 'C') replicas_[2]->Signal(SIGSTOP);
     const std::string chunk(1 << 20, fill);
     ASSERT_EQ(upload.WriteBlocking(chunk), absl::OkStatus());
@@ -150,6 +150,12 @@ TEST_F(BlobStoreTest, StreamsALargeBlobPastAFrozenReplica) {
     EXPECT_EQ(blob.version, *version);
     EXPECT_TRUE(blob.data == data) << i;
   }
+
+  // No response could carry a larger blob, so it would also break each snapshot.
+  auto larger = kBlobUpload.Open(replica(0), "larger", {.timeout = seconds(120)}).value();
+  for (int i = 0; i < 33; ++i) larger.WriteBlocking(std::string(1 << 20, 'x')).IgnoreError();
+  larger.CloseSend();
+  EXPECT_THAT(larger.ReadBlocking().status().ToString(), HasSubstr("at most 32 MiB"));
 }
 
 TEST_F(BlobStoreTest, CurlHasTheRightsOfItsCertificate) {

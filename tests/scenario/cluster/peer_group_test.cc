@@ -107,10 +107,12 @@ class PeerGroupTest : public ScenarioTest {
                    });
     EXPECT_TRUE(events_.empty());
   }
-  size_t QuorumWarnings(const std::string& peer = "") {
+  size_t QuorumWarnings(const std::string& peer = "",
+                        const std::string& handler = "120 (group.which)") {
     return cluster().log(0).Count(peer +
                                       " has failed a request that a quorum has accepted, and may "
-                                      "lack data of handler 120 (group.which)",
+                                      "lack data of handler " +
+                                      handler,
                                   LogLevel::kWarning);
   }
   std::optional<PeerResult<int>> Next(PeerResults<int>& results) {
@@ -852,9 +854,9 @@ TEST_F(QuorumEachTest, ErrorAndWarningNameTheFailedTarget) {
   EXPECT_THAT(
       std::string(failed.message()),
       HasSubstr("6 of 6 targets are needed, but 1 failed; http://node1:9000 (subroute d/1): "));
-  EXPECT_EQ(QuorumWarnings(), 0u);
+  EXPECT_EQ(QuorumWarnings("", "123"), 0u);
   EXPECT_TRUE(Put({.count = 5}).ok());
-  EXPECT_EQ(QuorumWarnings("node1:9000 (subroute d/1)"), 1u);
+  EXPECT_EQ(QuorumWarnings("node1:9000 (subroute d/1)", "123"), 1u);
 }
 
 TEST_F(QuorumEachTest, DeadOrRemovedPeerFailsAllItsTargets) {

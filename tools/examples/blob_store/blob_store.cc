@@ -109,7 +109,8 @@ awaitable<absl::Status> Fill(Store* store, Blob blob, decltype(kFill)::HandlerSt
                              RequestContext&) {
   const auto append = [&](const std::string& chunk) {
     blob.data += chunk;
-    return absl::OkStatus();
+    const bool readable = blob.data.size() <= grid::DecodeLimits().max_length;
+    return readable ? absl::OkStatus() : absl::InvalidArgumentError("a blob has at most 32 MiB");
   };
   const absl::Status complete = co_await stream.Results(append);
   co_return complete.ok() ? store->Write(blob) : complete;  // never store a part
