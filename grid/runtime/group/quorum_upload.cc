@@ -87,7 +87,8 @@ void QuorumUpload::Write(UploadMessages messages, WriteHandler completion,
   std::vector<Buffer> buffers;
   buffers.reserve(messages.each.size());
   for (ScratchBuffer& one : messages.each) buffers.push_back(one.payload().Take(*context().pool));
-  Lock lock = Enter();
+  Lock lock(mutex_);
+  Enter();
   if (const absl::Status idle = CheckIdle(); !idle.ok()) {
     lock.unlock();
     return refuse(idle);
@@ -102,7 +103,8 @@ void QuorumUpload::Write(UploadMessages messages, WriteHandler completion,
 void QuorumUpload::Finish(RawQuorumCompletion completion, const Blocking* blocking) {
   const LoopRef home{context().loops, 0};
   if (set_->core()->Inherited()) return CompleteLater(home, completion.With(InheritedError()));
-  Lock lock = Enter();
+  Lock lock(mutex_);
+  Enter();
   if (const absl::Status idle = CheckIdle(); !idle.ok()) {
     lock.unlock();
     return CompleteLater(home, completion.With(idle));
@@ -115,7 +117,8 @@ void QuorumUpload::Finish(RawQuorumCompletion completion, const Blocking* blocki
 
 void QuorumUpload::Cancel(bool unless_finishing) {
   if (set_->core()->Inherited()) return;
-  Lock lock = Enter();
+  Lock lock(mutex_);
+  Enter();
   if (unless_finishing && rules_.finishing()) return;
   DropAll(absl::CancelledError(unless_finishing ? "the upload was dropped before Finish"
                                                 : "the upload was cancelled"));
@@ -145,7 +148,8 @@ void QuorumUpload::BeginWait(asio::cancellation_slot slot, const Blocking* block
 }
 
 void QuorumUpload::Interrupt(uint64_t wait, const absl::Status& why) {
-  Lock lock = Enter();
+  Lock lock(mutex_);
+  Enter();
   if (wait != waits_) return;
   if (writer_) {
     EndWait(writer_.With(NotSent(why)), /*in_event=*/false);
@@ -168,11 +172,7 @@ void QuorumUpload::EndWait(ReadyCompletion ready, bool in_event) {
 
 // --- Acting on the rules ---
 
-QuorumUpload::Lock QuorumUpload::Enter() {
-  Lock lock(mutex_);
-  rules_.Advance(context().clock->Now());
-  return lock;
-}
+void QuorumUpload::Enter() { rules_.Advance(context().clock->Now()); }
 
 void QuorumUpload::Leave(Lock lock, bool in_event) {
   // A completion may drop the handle.
@@ -299,7 +299,8 @@ void QuorumUpload::Read(size_t index) {
 
 void QuorumUpload::OnRead(size_t index, ReadResult read) {
   if (!read.ok() || !read->has_value()) return OnEnded(index, read.status());
-  Lock lock = Enter();
+  Lock lock(mutex_);
+  Enter();
   if (targets_[index].reply.has_value()) {
     Drop(index, absl::FailedPreconditionError(
                     "the handler has sent a second message: it may send only one, as its result"));
@@ -330,7 +331,8 @@ absl::StatusOr<Buffer> QuorumUpload::ResultOf(Target& target, const absl::Status
 
 void QuorumUpload::OnEnded(size_t index, const absl::Status& end) {
   Target& target = targets_[index];
-  Lock lock = Enter();
+  Lock lock(mutex_);
+  Enter();
   RawPeerResult result{{target.host, ResultOf(target, end)}, target.subroute, index};
   const bool succeeded = result.response.ok();
   const bool cancelled =
@@ -341,7 +343,8 @@ void QuorumUpload::OnEnded(size_t index, const absl::Status& end) {
     Leave(std::move(lock));
     NotifyOfResult(on_result_, {{target.host}, target.subroute, index}, result.response,
                    *context().pool);
-    lock = Enter();
+    lock = Lock(mutex_);
+    Enter();
   }
   context().trailing.OnEnded(target.name, target.trailing, succeeded, context().clock->Now());
   if (!rules_.reached()) {
@@ -354,7 +357,8 @@ void QuorumUpload::OnEnded(size_t index, const absl::Status& end) {
 }
 
 void QuorumUpload::OnWritten(size_t index, size_t bytes, const absl::Status& status) {
-  Lock lock = Enter();
+  Lock lock(mutex_);
+  Enter();
   targets_[index].sent += bytes;
   if (!status.ok()) Drop(index, status);
   rules_.OnWritten(index, bytes);
@@ -362,13 +366,15 @@ void QuorumUpload::OnWritten(size_t index, size_t bytes, const absl::Status& sta
 }
 
 void QuorumUpload::OnTick() {
-  Lock lock = Enter();
+  Lock lock(mutex_);
+  Enter();
   ticks_ = false;
   Leave(std::move(lock));
 }
 
 void QuorumUpload::Evict(size_t index) {
-  Lock lock = Enter();
+  Lock lock(mutex_);
+  Enter();
   if (rules_.IsLive(index)) set_->CountDropped();
   Drop(index, absl::ResourceExhaustedError(
                   "dropped, because too many uploads that have their quorum still wait for it"));
@@ -376,7 +382,8 @@ void QuorumUpload::Evict(size_t index) {
 }
 
 void QuorumUpload::OnRestExpired() {
-  Lock lock = Enter();
+  Lock lock(mutex_);
+  Enter();
   DropAll(
       absl::DeadlineExceededError("it has not finished within Timeouts::request after the quorum"));
   Leave(std::move(lock));

@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "grid/base/ring.h"
@@ -80,8 +81,8 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
   ManagerContext& context() const;
   // Every event runs between these two. Leave acts on the rules, and then runs `due_` without the lock,
   // because streams and attachments run code of the program. `in_event`: the program is not the caller.
-  Lock Enter();
-  void Leave(Lock lock, bool in_event = true);
+  void Enter() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Leave(Lock lock, bool in_event = true) ABSL_NO_THREAD_SAFETY_ANALYSIS;
 
   absl::Status CheckIdle() const;
   void BeginWait(asio::cancellation_slot slot, const Blocking* blocking);
@@ -98,7 +99,7 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
 
   void Read(size_t index);
   void OnRead(size_t index, ReadResult read);
-  void OnEnded(size_t index, const absl::Status& end);
+  void OnEnded(size_t index, const absl::Status& end) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   absl::StatusOr<Buffer> ResultOf(Target& target, const absl::Status& end) const;
   void OnWritten(size_t index, size_t bytes, const absl::Status& status);
   void OnTick();
