@@ -11,7 +11,7 @@
 //   MS send|publish NODE CLASS BYTES NAME...
 //   MS start|start-shared NODE CLASS 0 NAME[=TOPIC]...    such an actor subscribes itself to TOPIC
 //   MS crash|stop|restart|suspend|resume|reset NODE
-//   MS cut|mend NODE PEER
+//   MS cut|heal NODE PEER
 //   MS end 0
 
 #include <algorithm>
@@ -105,7 +105,7 @@ class PlanRunner {
       for (int peer = 0; peer < simulation_.size(); ++peer) {
         if (peer != node) simulation_.cluster().Sever(node, peer);
       }
-    } else if (int peer = 0; (verb == "cut" || verb == "mend") && fields >> peer) {
+    } else if (int peer = 0; (verb == "cut" || verb == "heal") && fields >> peer) {
       simulation_.SetCut(node, IndexOf(peer), verb == "cut");
     } else {
       return false;

@@ -28,7 +28,7 @@ FAULTS = {
     "freeze": ("suspend", "resume", 10_000, 35_000),
     "pause": ("suspend", "resume", 200, 5_000),
     "reset": ("reset", "", 0, 0),
-    "silent link": ("cut", "mend", 2_000, 35_000),
+    "silent link": ("cut", "heal", 2_000, 35_000),
 }
 
 Step = tuple[int, str]
