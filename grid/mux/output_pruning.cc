@@ -33,6 +33,7 @@ void OutputQueue::PruneAll(TimePoint now, HasEnded has_ended) {
   for (const auto& [from, lane] : lanes_) {
     if (lane->kind == Lane::kResponse && lane->deadline <= now) expired.push_back(lane.get());
   }
+  std::ranges::sort(expired, {}, &Lane::serial);  // the order of a hash map differs from run to run
   for (Lane* lane : expired) DropLate(*lane);
   for (int queue = 0; queue < kLast; ++queue) Prune(queue, Extent::kAll, has_ended);
 }

@@ -2,9 +2,11 @@
 
 #include <cmath>
 
+#include "grid/base/creation_order.h"
+
 namespace grid::testing {
 
-class HostClock::HostAlarm final : public Alarm {
+class HostClock::HostAlarm final : public Alarm, public grid::internal::CreationNumber {
  public:
   HostAlarm(HostClock& clock, absl::AnyInvocable<void()> fire)
       : clock_(clock),
@@ -56,7 +58,8 @@ std::unique_ptr<Alarm> HostClock::NewAlarm(absl::AnyInvocable<void()> fire) {
 void HostClock::SetSuspended(bool suspended) {
   suspended_ = suspended;
   if (suspended) return;
-  for (HostAlarm* const alarm : std::exchange(late_, {})) alarm->Set(TimePoint());
+  const std::set<HostAlarm*, grid::internal::OldestFirst> late(late_.begin(), late_.end());
+  for (HostAlarm* const alarm : late) alarm->Set(TimePoint());
 }
 
 }  // namespace grid::testing

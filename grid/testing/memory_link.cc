@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "serialization/checksum.h"
 
 namespace grid::testing::internal {
 namespace {
@@ -191,6 +192,11 @@ void MemoryLink::Send(int from, Chunk chunk) {
   // In order: nothing overtakes.
   sender.last_arrival = std::max(sender.last_arrival, sender.sent_until + context_->Latency());
   chunk.arrival = sender.last_arrival;
+  if (std::optional<uint64_t>& digest = context_->digest) {
+    const Duration now = context_->events.Now().time_since_epoch();
+    digest = Xxh3(AsBytes(absl::StrCat(*digest, " ", now.count(), " ", sender.place.remote_address,
+                                       " ", Xxh3(chunk.message), chunk.detail)));
+  }
   sender.chunks.push_back(std::move(chunk));
   ScheduleDelivery(from);
 }

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -35,6 +36,7 @@ struct LinkContext {
   EventQueue events;
   Random random;
   MemoryNetworkStats stats;
+  std::optional<uint64_t> digest;  // of all that was sent; only with GRID_DIGEST
 };
 
 class MemoryLink : public std::enable_shared_from_this<MemoryLink> {

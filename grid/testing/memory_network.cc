@@ -1,6 +1,8 @@
 #include "grid/testing/memory_network.h"
 
 #include <algorithm>
+#include <cstdlib>
+#include <iostream>
 #include <map>
 #include <set>
 #include <utility>
@@ -322,9 +324,16 @@ class MemoryNetwork::HostNetwork final : public Network {
 };
 
 MemoryNetwork::MemoryNetwork(std::shared_ptr<Clock> clock, MemoryNetworkOptions options)
-    : hub_(std::make_shared<Hub>(std::move(clock), options)) {}
+    : hub_(std::make_shared<Hub>(std::move(clock), options)) {
+  if (std::getenv("GRID_DIGEST") != nullptr) hub_->context().digest = 0;
+}
 
-MemoryNetwork::~MemoryNetwork() { hub_->context().events.Shutdown(); }
+MemoryNetwork::~MemoryNetwork() {
+  LinkContext& context = hub_->context();
+  context.events.Shutdown();
+  if (context.digest.has_value())
+    std::cerr << "digest of seed " << context.options.seed << ": " << *context.digest << "\n";
+}
 
 std::shared_ptr<Network> MemoryNetwork::Host(const std::string& name) {
   return std::make_shared<HostNetwork>(hub_, name);

@@ -97,6 +97,12 @@ class FactTable {
     uint64_t message = 0;  // the last that had it
   };
   using Facts = std::map<FactId, Known>;
+  // Breaks ties by id, because the order of addresses differs between processes.
+  struct ByTime {
+    bool operator()(const auto& a, const auto& b) const {
+      return a.first != b.first ? a.first < b.first : a.second->first < b.second->first;
+    }
+  };
 
   Fact FactOf(const Facts::value_type& fact) const;
   void Add(Facts::value_type& fact, Parcel& parcel);
@@ -106,7 +112,7 @@ class FactTable {
 
   Facts facts_;
   // Those that are new, by the time at which they were made.
-  std::set<std::pair<TimePoint, Facts::value_type*>> news_;
+  std::set<std::pair<TimePoint, Facts::value_type*>, ByTime> news_;
   TimePoint now_;
   uint64_t digest_from_;
   size_t part_ = 0;  // facts of the ring in a digest

@@ -8,11 +8,13 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
+#include "grid/base/creation_order.h"
 #include "grid/base/log_limit.h"
 #include "grid/runtime/io/activity.h"
 #include "grid/runtime/link/manager_context.h"
@@ -85,7 +87,7 @@ class Acceptor {
   std::function<TakePlainRequest(std::string_view)> find_plain_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<Adopter> adopter_ ABSL_GUARDED_BY(mutex_);  // made when first needed
   std::vector<std::shared_ptr<HandshakeGate>> gates_ ABSL_GUARDED_BY(mutex_);
-  absl::flat_hash_set<Incoming*> incoming_ ABSL_GUARDED_BY(mutex_);
+  std::set<Incoming*, OldestFirst> incoming_ ABSL_GUARDED_BY(mutex_);
   std::map<std::string, uint64_t> refused_ ABSL_GUARDED_BY(mutex_);
   LogLimit refusals_ ABSL_GUARDED_BY(mutex_){std::chrono::minutes(1), 1000};
   uint64_t accepted_ ABSL_GUARDED_BY(mutex_) = 0;

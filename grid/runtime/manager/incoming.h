@@ -10,6 +10,7 @@
 #include <string>
 
 #include "absl/status/status.h"
+#include "grid/base/creation_order.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/runtime/access/credentials.h"
 #include "grid/runtime/io/activity.h"
@@ -27,7 +28,9 @@ class ManagerCore;
 class Peer;
 struct Origin;
 
-class Incoming final : public TransportHandler, public std::enable_shared_from_this<Incoming> {
+class Incoming final : public TransportHandler,
+                       public CreationNumber,
+                       public std::enable_shared_from_this<Incoming> {
  public:
   Incoming(std::shared_ptr<ManagerCore> core, AcceptedTransport accepted, IoLoop& loop,
            Activity activity);

@@ -13,11 +13,12 @@
 #include "grid/actor/internal/host/resident_box.h"
 #include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/send/delivery_order.h"
+#include "grid/base/creation_order.h"
 #include "grid/loop/waiting_list.h"
 
 namespace grid::internal {
 
-class SubscriptionBox final : public ResidentBox {
+class SubscriptionBox final : public ResidentBox, public CreationNumber {
  public:
   // Publishers keep the messages of an actor that has failed or moves, because it may subscribe again.
   enum class Ending { kOnPurpose, kActorFailed, kActorMoves };

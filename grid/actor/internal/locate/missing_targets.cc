@@ -1,7 +1,7 @@
 #include "grid/actor/internal/locate/missing_targets.h"
 
+#include <algorithm>
 #include <chrono>
-#include <set>
 
 #include "grid/actor/internal/locate/location_table.h"
 #include "grid/base/if_alive.h"
@@ -38,11 +38,11 @@ void MissingTargets::AskNext() {
 void MissingTargets::OnResolved(const std::vector<Missing>& batch,
                                 const absl::StatusOr<Resolution>& resolution) {
   const bool fresh = resolution.ok() && !resolution->stale;
-  std::set<std::shared_ptr<Location>> changed;
+  std::vector<std::shared_ptr<Location>> changed;
   for (const auto& [weak, target] : batch) {
     const auto location = fresh ? weak.lock() : nullptr;
-    if (location != nullptr && location->OnMissingResolved(target, *resolution))
-      changed.insert(location);
+    if (location == nullptr || !location->OnMissingResolved(target, *resolution)) continue;
+    if (std::ranges::find(changed, location) == changed.end()) changed.push_back(location);
   }
   for (const auto& location : changed) location->OnChanged();
   if (fresh && resolution->complete) return AskNext();

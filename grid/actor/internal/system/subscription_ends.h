@@ -28,6 +28,7 @@
 #include "absl/status/status.h"
 #include "grid/actor/internal/host/resident.h"
 #include "grid/actor/internal/host/residents.h"
+#include "grid/base/creation_order.h"
 #include "grid/loop/alarms.h"
 
 namespace grid::internal {
@@ -108,7 +109,7 @@ class SubscriptionEnds final : public std::enable_shared_from_this<SubscriptionE
   std::set<const Resident*> retiring_ ABSL_GUARDED_BY(mutex_);
   std::optional<std::vector<RetiredSubscriber>> retired_subscribers_ ABSL_GUARDED_BY(mutex_);
   // A request is empty until its box has stopped.
-  std::map<std::shared_ptr<SubscriptionBox>, Request> kept_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::shared_ptr<SubscriptionBox>, Request, OldestFirst> kept_ ABSL_GUARDED_BY(mutex_);
   std::deque<Request> queued_ ABSL_GUARDED_BY(mutex_);
   int releases_ ABSL_GUARDED_BY(mutex_) = 0;  // in flight, for actors that move
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;

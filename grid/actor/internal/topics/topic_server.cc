@@ -309,7 +309,7 @@ void TopicServer::Serve(Stream stream, const Caller& caller, RequestContext* con
 }
 
 void TopicServer::Close() {
-  std::set<std::shared_ptr<Session>> sessions;
+  decltype(sessions_) sessions;
   {
     std::lock_guard lock(mutex_);
     closed_ = true;

@@ -20,6 +20,7 @@
 #include "grid/actor/actor_limits.h"
 #include "grid/actor/actor_runtime.h"
 #include "grid/actor/internal/host/residents.h"
+#include "grid/base/creation_order.h"
 #include "handlers/registrar.h"
 #include "handlers/stream.h"
 #include "serialization/buffer_pool.h"
@@ -53,7 +54,7 @@ class TopicServer final : public std::enable_shared_from_this<TopicServer> {
 
   std::mutex mutex_;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
-  std::set<std::shared_ptr<Session>> sessions_ ABSL_GUARDED_BY(mutex_);
+  std::set<std::shared_ptr<Session>, OldestFirst> sessions_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace grid::internal

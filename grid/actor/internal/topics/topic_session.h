@@ -61,7 +61,8 @@ struct TopicServer::Batch {
 };
 
 // The stream of one publisher.
-class TopicServer::Session final : public std::enable_shared_from_this<Session> {
+class TopicServer::Session final : public CreationNumber,
+                                   public std::enable_shared_from_this<Session> {
  public:
   Session(std::shared_ptr<TopicServer> owner, Stream stream, const TopicOpen& open, Sender sender,
           const InterceptorChain* interceptors)
