@@ -251,7 +251,7 @@ Node::~Node() {
     WaitInDestructor(*context.options.log, "an actor's thread; look for a handler that blocks",
                      [&] {
                        system->Kill();
-                       static_cast<internal::SystemCore&>(system->host()).entry_gate().Close();
+                       internal::SystemCore::Of(*system).entry_gate().Close();
                      });
   }
   WaitInDestructor(*context.options.log, "the control thread; look for a completion that blocks",
@@ -360,7 +360,7 @@ absl::Status Node::Prepare() {
     });
     if (!parts.ok()) return internal::InNodeOptions(parts.status());
     inside_->parts = *std::move(parts);
-    auto& runtime = static_cast<internal::SystemCore&>(inside_->parts->actors().host()).runtime();
+    auto& runtime = internal::SystemCore::Of(inside_->parts->actors()).runtime();
     if (runtime.threads_owner == nullptr) runtime.threads_owner = inside_->thread.shared_io();
   } else if (absl::Status unusable = CheckWithoutDirectory(options); !unusable.ok()) {
     return unusable;
@@ -536,8 +536,8 @@ absl::StatusOr<ActorHandle> Node::Subscribe(std::string_view topic, ActorFactory
 void Node::StartSubscribe(std::string_view topic, ActorFactory factory, bool blocks,
                           Completion<absl::StatusOr<ActorHandle>> completion) {
   if (!HasDirectory()) return completion.Post(inside_->NoPartsError("Subscribe"));
-  static_cast<internal::SystemCore&>(actors().host())
-      .StartSubscriber(topic, std::move(factory), /*spends_credit=*/blocks, std::move(completion));
+  internal::SystemCore::Of(actors()).StartSubscriber(
+      topic, std::move(factory), /*spends_credit=*/blocks, std::move(completion));
 }
 
 absl::Status Node::Ready() const {

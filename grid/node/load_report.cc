@@ -90,7 +90,7 @@ void LoadReport::AddTraffic(const ConnectionStats& total, Attributes& load) {
 
 std::string LoadReport::Load() {
   const ConnectionStats calls = manager_.Stats().total;
-  const ActorStats actors = static_cast<SystemCore&>(actors_.host()).ResidentCounts();
+  const ActorStats actors = SystemCore::Of(actors_).ResidentCounts();
   Attributes load = {{"actors", Count(actors.residents)},
                      {"memory", Share(of_machine_ ? resources_.MemoryInUse() : 0)},
                      {"processor", Share(of_machine_ ? ProcessorsInUse() : 0)},

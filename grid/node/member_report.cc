@@ -249,7 +249,7 @@ MemberReport ServedCallsOf(const Manager& manager, const ActorSystem* actors) {
   MemberReport report{.member = manager.local()};
   for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
   if (actors == nullptr) return report;
-  for (const HandlerStats& of : static_cast<const SystemCore&>(actors->host()).MessageCounts()) {
+  for (const HandlerStats& of : SystemCore::Of(*actors).MessageCounts()) {
     report.served.push_back(ToReport(of));
   }
   return report;

@@ -256,9 +256,8 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
   HoldMarkers();
   UpdateRevivers();
   // The actor system runs no alarm after it has been destroyed with these parts.
-  static_cast<SystemCore&>(actors_->host())
-      .subscription_ends()
-      .OnLost([this](const Target& actor, bool with_its_lease) {
+  SystemCore::Of(*actors_).subscription_ends().OnLost(
+      [this](const Target& actor, bool with_its_lease) {
         if (Reviver* const reviver = ReviverOf(actor.name)) reviver->OnLost(actor, with_its_lease);
       });
   served.Update(ServeLostActors());
@@ -324,7 +323,7 @@ std::weak_ptr<void> NodeParts::HandOverRevivals() const {
     return {};
   const auto pending = std::make_shared<bool>();
   // Use an alarm, so that this comes behind the losses of the actors that have just ended.
-  static_cast<SystemCore&>(actors_->host()).runtime().alarms->After(Duration(0), [this, pending] {
+  SystemCore::Of(*actors_).runtime().alarms->After(Duration(0), [this, pending] {
     for (const auto& [path, reviver] : revivers_) reviver->HandOver(pending);
   });
   return pending;

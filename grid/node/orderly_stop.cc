@@ -131,7 +131,7 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
     close_connections();
     return absl::OkStatus();
   }
-  auto& actors = static_cast<SystemCore&>(parts->actors().host());
+  auto& actors = SystemCore::Of(parts->actors());
   ClusterMembership& members = parts->members();
   const bool is_member = !manager.is_client();
   const auto publish = [&](const AttributeChanges& changes) {

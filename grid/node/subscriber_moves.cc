@@ -13,7 +13,7 @@ namespace grid::internal {
 namespace {
 
 SubscriptionEnds& SubscriptionEndsOf(const NodeParts& parts) {
-  return static_cast<SystemCore&>(parts.actors().host()).subscription_ends();
+  return SystemCore::Of(parts.actors()).subscription_ends();
 }
 
 bool IsStartedBySupervisor(const RetiredSubscriber& subscriber, const NodeParts& parts) {

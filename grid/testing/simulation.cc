@@ -403,7 +403,7 @@ void Simulation::Crash(int node) {
 void Simulation::DestroyAsInACrash(int node) {
   if (!exists(node)) return;
   stops_.erase(node);
-  static_cast<grid::internal::SystemCore&>(actors(node).host()).runtime().crashed = true;
+  grid::internal::SystemCore::Of(actors(node)).runtime().crashed = true;
   hosts_[Index(node)].parts.reset();
   cluster_->Drain();
 }

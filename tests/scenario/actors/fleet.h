@@ -111,9 +111,9 @@ class Fleet {
       system.Start(*Name::Parse(absl::StrCat("fleet/device/", listener.begun)), make,
                    {.mailbox = listener.mailbox, .holding = Holding::kShared}, started);
     } else {
-      static_cast<internal::SystemCore&>(system.host())
-          .StartSubscriber(listener.filters.at(0), make, listener.form == Form::kBlocking,
-                           Completion<absl::StatusOr<ActorHandle>>(started));
+      internal::SystemCore::Of(system).StartSubscriber(
+          listener.filters.at(0), make, listener.form == Form::kBlocking,
+          Completion<absl::StatusOr<ActorHandle>>(started));
     }
     return listener;
   }

@@ -651,7 +651,7 @@ TEST(OwnSubscriptionsTest, PlainSendToATopicSkipsUsersThatAreMoving) {
     if (actors_stopped) {
       // A member stays in this state while others need its vote.
       ActorSystem& actors = chat.simulation.actors(chat.host);
-      static_cast<internal::SystemCore&>(actors.host()).subscription_ends().LeaveKeptToSession();
+      internal::SystemCore::Of(actors).subscription_ends().LeaveKeptToSession();
       actors.Stop([&](const absl::Status& status) { stopped = status; });
       chat.simulation.RunFor(milliseconds(50));
       ASSERT_EQ(stopped, absl::OkStatus());

@@ -45,6 +45,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // `options` were checked.
   SystemCore(Manager& manager, Directory& directory, ActorSystemOptions options,
              ActorSystem* system);
+  static SystemCore& Of(const ActorSystem& from) { return static_cast<SystemCore&>(from.host()); }
 
   // Registers the handlers, and begins to watch the threads; before anything else.
   absl::Status Serve(Manager& manager);
