@@ -34,17 +34,18 @@ void CompleteOldResponse(const VoteRequest& request, VoteResponse& response) {
   if (index < request.voters.size()) response.vote = request.voters[index];
 }
 
-// What a member without an election would respond. `table`: its response to a lookup.
+// Derives the vote of a member that serves no election, such as one with `--directory none`.
+// `table` is that member's response to ProbeTable.
 absl::StatusOr<VoteResponse> ResponseOfTable(const std::string& self, const std::string& member,
                                              const VoteRequest& request,
                                              const absl::Status& table) {
-  // The only voter of release 0ec00e1, or the first member of eec23bf, leads without an election.
+  // A member that serves a table without an election is its own leader.
   if (table.ok()) return VoteResponse{.voters = {member}, .vote = member, .leads = true};
   const bool refers = LeaderHint(table).has_value();
   if (!refers && !absl::IsUnimplemented(table)) return table;
   if (std::count(request.voters.begin(), request.voters.end(), member) == 0) return VoteResponse();
   if (refers) return absl::FailedPreconditionError("it is not a voter by its own list");
-  // The other members of eec23bf follow the first, whatever happens.
+  // A voter without a directory counts as a vote for the first voter.
   const std::string& first = request.voters.front();
   return VoteResponse{
       .granted = request.wanted && first == self, .voters = request.voters, .vote = first};

@@ -91,7 +91,8 @@ class ElectionRounds final : public std::enable_shared_from_this<ElectionRounds>
   void Round();
   void OnPeerEvent(const PeerEvent& event);
   void OnResponse(const Exchange& exchange, absl::StatusOr<VoteResponse> response);
-  // For a member that serves no election: finds out whether it has a table.
+  // Finds out whether a member that serves no election has a table. Current releases need this too,
+  // for a voter with `--directory none`.
   void ProbeTable(const Exchange& exchange);
   void Record(const Exchange& exchange, absl::StatusOr<VoteResponse> response);
   // Opens, extends or closes the table, and sets the timer.
