@@ -491,8 +491,9 @@ void Session::Deny(const InboundRequest& request, const absl::Status& why) {
 // False when nobody waits for the answer any more.
 bool Session::EndRunning(const InboundRequest& request, RunningRequest* running,
                          absl::StatusCode code, size_t payload) {
-  // Drop an error from the time after nested calls have expired. It may be their timeout, whose outcome is
-  // unknown, and the caller's own timeout says so.
+  // Drop an error that the handler returns after the deadline of its nested calls. The error may be
+  // the timeout of a nested call, whose outcome is unknown, but a response would count as executed.
+  // The caller times out instead, which reports an unknown outcome.
   const bool in_time = (code == absl::StatusCode::kOk
                             ? request.deadline
                             : internal::WithoutExcess(request.deadline, request.excess_us)) > now_;

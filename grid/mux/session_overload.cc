@@ -57,8 +57,9 @@ std::optional<Overdraft> Session::AdmitBytes(const HandlerEntry* route, Overdraf
   const size_t pending = more + reassembly_.BytesOf(route) + AnswerBytes();
   size_t room = (lags ? kRoomPerLaggingByte : MemoryShare::kRoomPerRouteByte) * held.bytes +
                 MemoryShare::kRoomPerRouteByte * pending;
-  // Require less free memory for a light peer, so that another peer's sick routes don't block it.
-  // The route must be light too, or make progress, because many light peers may fill one hung route.
+  // Require less free memory for a peer that holds few bytes, so that another peer's sick routes don't
+  // block this peer. Many such peers could together fill the memory through one hung route. So the
+  // route must also hold few bytes over all peers, or have released bytes that arrived recently.
   const size_t light = pool_.budget() / kLightPeersPerBudget;
   if (!lags && held_.total() + pending <= light) {
     const RouteTotals::Total all = config_.memory->routes.Of(route);

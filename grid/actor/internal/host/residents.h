@@ -65,8 +65,8 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   void BeginClaim(const Name& name);
   void EndClaim(const Name& name);
 
-  // If the target is here already, only its box is replaced. If `entry` is a subscription, it
-  // refuses the publications of other topics.
+  // If the target is here already, only its mailbox is replaced. If `entry` is a subscription, the
+  // target accepts only the publications that match the subscription's topic or pattern.
   void Add(const Name& name, uint64_t epoch, std::shared_ptr<LetterBox> box,
            const std::vector<std::string>& trusted_callers, const Entry* entry = nullptr);
   // Later letters get NoSuchTargetError. No effect when the target is not there.

@@ -73,8 +73,10 @@ struct Location::Details {
 
   // See TrackMissing.
   struct Missing {
-    CandidatePtr listed;  // null: the directory has reported its removal or a later holder
-                          // The last known epoch of its name. A lookup must not restore older ones.
+    // Null once the directory has reported the target's removal, or a later holder of the name.
+    CandidatePtr listed;
+    // The highest known epoch of the target's name. A lookup adds only holders with a higher epoch,
+    // because its response may be older than the events of the watch.
     uint64_t newest = 0;
   };
   bool tracks_missing = false;
@@ -84,7 +86,9 @@ struct Location::Details {
          ++at)
       at->second = {nullptr, std::max(at->second.newest, key.second)};
   }
-  uint64_t resolved_patterns = 0;  // part of the version, because publishers cache the missing ones
+  // Counts the completed lookups of missing pattern subscribers. The count is added to the version,
+  // because publishers cache the missing subscribers until the version changes.
+  uint64_t resolved_patterns = 0;
 
   // The lookup in flight.
   bool asking = false, ask_again = false;
