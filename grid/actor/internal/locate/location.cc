@@ -331,8 +331,13 @@ void Location::OnEvent(uint64_t watch, const absl::StatusOr<WatchEvent>& event) 
       StartWatch(/*again=*/false);  // a feed may take its place
     }
     // Only a Refresh of the patterns waits for the watch.
-    if (!d.asking && std::exchange(d.ask_again, false))
-      event.ok() ? answered.swap(d.asked_next) : Ask();
+    if (!d.asking && std::exchange(d.ask_again, false)) {
+      if (event.ok()) {
+        answered.swap(d.asked_next);
+      } else {
+        Ask();
+      }
+    }
     changed = Update() || !event.ok();
   }
   if (changed) OnChanged();
@@ -577,7 +582,11 @@ void Location::Failed(Candidate& candidate, const absl::Status& failure) {
     if (missing) {
       RemoveMissing(candidate, FateOf(failure));
     } else if (!counted) {
-      IsClosed(failure) ? d.targets.Shut(candidate) : d.targets.Leave(candidate);
+      if (IsClosed(failure)) {
+        d.targets.Shut(candidate);
+      } else {
+        d.targets.Leave(candidate);
+      }
       if (watchable && IsDisconnected(failure) && !candidate.disconnected)
         d.targets.Lost(candidate.target.member);
     }
