@@ -14,6 +14,7 @@
 
 #include "grid/manager.h"
 #include "tests/live/test_certificates.h"
+#include "tests/live/wait_until.h"
 
 namespace grid::live {
 
@@ -87,12 +88,7 @@ inline absl::Status Echo(Manager& from, const std::string& host) {
 }
 
 inline bool WaitFor(const std::function<bool()>& holds) {
-  const auto limit = std::chrono::steady_clock::now() + std::chrono::seconds(20);
-  while (!holds()) {
-    if (std::chrono::steady_clock::now() > limit) return false;
-    std::this_thread::sleep_for(std::chrono::milliseconds(2));
-  }
-  return true;
+  return WaitUntil(holds, std::chrono::seconds(20), std::chrono::milliseconds(2));
 }
 
 inline uint64_t Refused(const Manager& manager, const std::string& reason) {

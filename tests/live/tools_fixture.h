@@ -20,6 +20,7 @@
 #include "grid/manager.h"
 #include "tests/live/free_port.h"
 #include "tests/live/process.h"
+#include "tests/live/wait_until.h"
 #include "tests/paths.h"
 
 namespace grid::live {
@@ -28,8 +29,6 @@ using std::chrono::seconds;
 
 inline const std::string kGridctl = ProgramPath("gridctl");
 inline const std::string kGridnode = ProgramPath("gridnode");
-// Far more than anything takes; sanitizers on a busy machine included.
-inline constexpr seconds kLimit{120};
 
 inline std::vector<std::string> Lines(const std::string& text) {
   std::vector<std::string> lines;
@@ -128,14 +127,6 @@ inline std::string Http(const std::string& name, const std::string& method, cons
 }
 inline std::string Body(const std::string& answer) {
   return answer.substr(answer.find("\r\n\r\n") + 4);
-}
-
-inline bool WaitUntil(const std::function<bool()>& holds) {
-  for (const auto end = std::chrono::steady_clock::now() + kLimit; !holds();) {
-    if (std::chrono::steady_clock::now() > end) return false;
-    std::this_thread::sleep_for(std::chrono::milliseconds(20));
-  }
-  return true;
 }
 
 // Waits until the node with the admin port `admin` serves a call of the sleep handler. It ignores other

@@ -218,7 +218,7 @@ void StartNode(Slot& slot) {
     RequireOk("Register", kForward.Register(node.manager(), forward));
   }
   RequireOk("Node::Start", node.Start());
-  if (!WaitUntil([&] { return node.Ready().ok(); }, seconds(30)))
+  if (!live::WaitUntil([&] { return node.Ready().ok(); }, seconds(30), milliseconds(5)))
     RequireOk("Node::Ready", node.Ready());
   slot.news.emplace(node.To(AllUnder("shop/news"), Routing::All(), {.deadline = seconds(2)}));
   slot.incarnation = ++incarnations;
@@ -493,7 +493,7 @@ void RestartWhilePublishing() {
                        [&](const auto& line) { return line.load() == last_line; });
   };
   const auto expect_all_received = [&] {
-    if (WaitUntil(all_received, seconds(20))) return;
+    if (live::WaitUntil(all_received, seconds(20), milliseconds(5))) return;
     Fault("a publication did not arrive; the publishers report ", room.Stats().missed,
           " missed lines and ", jobs.Stats().missed, " missed jobs");
   };

@@ -35,6 +35,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/log.h"
 #include "handlers/delivery.h"
+#include "tests/live/wait_until.h"
 
 namespace grid::races {
 
@@ -109,15 +110,6 @@ inline void RequireOk(const char* step, const absl::Status& status) {
   if (status.ok()) return;
   Fault(step, " failed: ", status.ToString());
   std::_Exit(1);
-}
-
-inline bool WaitUntil(const std::function<bool()>& condition, seconds timeout) {
-  const auto deadline = steady_clock::now() + timeout;
-  while (!condition()) {
-    if (steady_clock::now() > deadline) return false;
-    std::this_thread::sleep_for(milliseconds(5));
-  }
-  return true;
 }
 
 // Ends the program with the stacks of all threads unless it is destroyed in time.
@@ -198,7 +190,7 @@ class History {
 
   // Call this once all managers are destroyed. `may_lose`: acknowledged messages need not have run.
   void EndRound(bool may_lose) {
-    WaitUntil([this] { return pending() == 0; }, seconds(10));
+    live::WaitUntil([this] { return pending() == 0; }, seconds(10), milliseconds(5));
     const std::lock_guard lock(mutex_);
     size_t successes = 0;
     for (const auto& entry : records_) {
