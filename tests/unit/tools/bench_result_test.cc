@@ -1,9 +1,9 @@
 // What `gridctl bench` shows, saves and compares.
-#include "tools/gridctl/bench_result.h"
+#include "tools/gridctl/bench/bench_result.h"
 
 #include <gmock/gmock.h>
 
-#include "tools/gridctl/bench_comparison.h"
+#include "tools/gridctl/bench/bench_comparison.h"
 
 namespace grid::tools {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/gridctl/shell_line.h"
+#include "tools/gridctl/shell/shell_line.h"
 
 #include <gmock/gmock.h>
 

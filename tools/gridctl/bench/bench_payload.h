@@ -1,6 +1,6 @@
 // BenchPayload: what the requests of `gridctl bench` carry.
-#ifndef GRID_TOOLS_GRIDCTL_BENCH_PAYLOAD_H_
-#define GRID_TOOLS_GRIDCTL_BENCH_PAYLOAD_H_
+#ifndef GRID_TOOLS_GRIDCTL_BENCH_BENCH_PAYLOAD_H_
+#define GRID_TOOLS_GRIDCTL_BENCH_BENCH_PAYLOAD_H_
 
 #include <atomic>
 #include <cstddef>
@@ -39,4 +39,4 @@ class BenchPayload {
 
 }  // namespace grid::tools
 
-#endif  // GRID_TOOLS_GRIDCTL_BENCH_PAYLOAD_H_
+#endif  // GRID_TOOLS_GRIDCTL_BENCH_BENCH_PAYLOAD_H_

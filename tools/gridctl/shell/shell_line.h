@@ -1,6 +1,6 @@
 // What gridctl shell makes of a line: its words, the command, and its completions. Pure functions.
-#ifndef GRID_TOOLS_GRIDCTL_SHELL_LINE_H_
-#define GRID_TOOLS_GRIDCTL_SHELL_LINE_H_
+#ifndef GRID_TOOLS_GRIDCTL_SHELL_SHELL_LINE_H_
+#define GRID_TOOLS_GRIDCTL_SHELL_SHELL_LINE_H_
 
 #include <string>
 #include <string_view>
@@ -27,4 +27,4 @@ std::vector<std::string> Completions(const CLI::App& parser, std::string_view li
 
 }  // namespace grid::tools
 
-#endif  // GRID_TOOLS_GRIDCTL_SHELL_LINE_H_
+#endif  // GRID_TOOLS_GRIDCTL_SHELL_SHELL_LINE_H_

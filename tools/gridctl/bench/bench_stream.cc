@@ -4,7 +4,7 @@
 
 #include "handlers/requester.h"
 #include "handlers/stream.h"
-#include "tools/gridctl/bench_loop.h"
+#include "tools/gridctl/bench/bench_loop.h"
 
 namespace grid::tools {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/gridctl/bench_comparison.h"
+#include "tools/gridctl/bench/bench_comparison.h"
 
 #include <boost/json/parse.hpp>
 #include <functional>

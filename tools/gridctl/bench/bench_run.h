@@ -1,7 +1,7 @@
 // MeasureLinks: one run of `gridctl bench`: its warm-up, the measured time, and what was under way
 // then.
-#ifndef GRID_TOOLS_GRIDCTL_BENCH_RUN_H_
-#define GRID_TOOLS_GRIDCTL_BENCH_RUN_H_
+#ifndef GRID_TOOLS_GRIDCTL_BENCH_BENCH_RUN_H_
+#define GRID_TOOLS_GRIDCTL_BENCH_BENCH_RUN_H_
 
 #include <chrono>
 #include <functional>
@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "tools/gridctl/bench_link.h"
-#include "tools/gridctl/bench_result.h"
+#include "tools/gridctl/bench/bench_link.h"
+#include "tools/gridctl/bench/bench_result.h"
 
 namespace grid::tools {
 
@@ -29,4 +29,4 @@ absl::StatusOr<BenchResult> MeasureLinks(
 
 }  // namespace grid::tools
 
-#endif  // GRID_TOOLS_GRIDCTL_BENCH_RUN_H_
+#endif  // GRID_TOOLS_GRIDCTL_BENCH_BENCH_RUN_H_

@@ -1,4 +1,4 @@
-#include "tools/gridctl/line_editor.h"
+#include "tools/gridctl/shell/line_editor.h"
 
 #ifdef GRID_HAS_LIBEDIT
 

@@ -1,6 +1,6 @@
 // LineEditor: reads lines from the terminal, with editing, history and completion by libedit.
-#ifndef GRID_TOOLS_GRIDCTL_LINE_EDITOR_H_
-#define GRID_TOOLS_GRIDCTL_LINE_EDITOR_H_
+#ifndef GRID_TOOLS_GRIDCTL_SHELL_LINE_EDITOR_H_
+#define GRID_TOOLS_GRIDCTL_SHELL_LINE_EDITOR_H_
 
 #include <functional>
 #include <memory>
@@ -30,4 +30,4 @@ class LineEditor {
 
 }  // namespace grid::tools
 
-#endif  // GRID_TOOLS_GRIDCTL_LINE_EDITOR_H_
+#endif  // GRID_TOOLS_GRIDCTL_SHELL_LINE_EDITOR_H_

@@ -1,4 +1,4 @@
-#include "tools/gridctl/bench_link.h"
+#include "tools/gridctl/bench/bench_link.h"
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/use_future.hpp>

@@ -1,4 +1,4 @@
-#include "tools/gridctl/bench_run.h"
+#include "tools/gridctl/bench/bench_run.h"
 
 #include <sys/types.h>
 #include <unistd.h>

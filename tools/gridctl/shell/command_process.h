@@ -2,8 +2,8 @@
 //
 // Commands such as trace and watch run until a signal ends their process. So Ctrl-C ends the child, and
 // the next command starts another one. The calling process must have no threads.
-#ifndef GRID_TOOLS_GRIDCTL_COMMAND_PROCESS_H_
-#define GRID_TOOLS_GRIDCTL_COMMAND_PROCESS_H_
+#ifndef GRID_TOOLS_GRIDCTL_SHELL_COMMAND_PROCESS_H_
+#define GRID_TOOLS_GRIDCTL_SHELL_COMMAND_PROCESS_H_
 
 #include <sys/types.h>
 
@@ -33,4 +33,4 @@ class CommandProcess {
 
 }  // namespace grid::tools
 
-#endif  // GRID_TOOLS_GRIDCTL_COMMAND_PROCESS_H_
+#endif  // GRID_TOOLS_GRIDCTL_SHELL_COMMAND_PROCESS_H_

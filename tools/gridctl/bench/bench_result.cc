@@ -1,4 +1,4 @@
-#include "tools/gridctl/bench_result.h"
+#include "tools/gridctl/bench/bench_result.h"
 
 #include <algorithm>
 #include <chrono>

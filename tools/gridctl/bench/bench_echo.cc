@@ -4,7 +4,7 @@
 
 #include "handlers/delivery.h"
 #include "handlers/requester.h"
-#include "tools/gridctl/bench_loop.h"
+#include "tools/gridctl/bench/bench_loop.h"
 
 namespace grid::tools {
 namespace {

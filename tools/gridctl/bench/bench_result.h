@@ -1,6 +1,6 @@
 // BenchResult: what a run of `gridctl bench` has measured, and the forms in which it is shown.
-#ifndef GRID_TOOLS_GRIDCTL_BENCH_RESULT_H_
-#define GRID_TOOLS_GRIDCTL_BENCH_RESULT_H_
+#ifndef GRID_TOOLS_GRIDCTL_BENCH_BENCH_RESULT_H_
+#define GRID_TOOLS_GRIDCTL_BENCH_BENCH_RESULT_H_
 
 #include <cstdint>
 #include <optional>
@@ -41,4 +41,4 @@ std::string ResultText(const BenchResult& result);
 
 }  // namespace grid::tools
 
-#endif  // GRID_TOOLS_GRIDCTL_BENCH_RESULT_H_
+#endif  // GRID_TOOLS_GRIDCTL_BENCH_BENCH_RESULT_H_

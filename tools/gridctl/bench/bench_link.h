@@ -1,7 +1,7 @@
 // BenchLink: one connection of `gridctl bench`, with a thread and a loop of its own, so that nothing
 // is handed between threads.
-#ifndef GRID_TOOLS_GRIDCTL_BENCH_LINK_H_
-#define GRID_TOOLS_GRIDCTL_BENCH_LINK_H_
+#ifndef GRID_TOOLS_GRIDCTL_BENCH_BENCH_LINK_H_
+#define GRID_TOOLS_GRIDCTL_BENCH_BENCH_LINK_H_
 
 #include <boost/asio/io_context.hpp>
 #include <future>
@@ -9,7 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "grid/node/io_thread.h"
-#include "tools/gridctl/bench_loop.h"
+#include "tools/gridctl/bench/bench_loop.h"
 #include "tools/gridctl/client.h"
 
 namespace grid::tools {
@@ -43,4 +43,4 @@ class BenchLink {
 
 }  // namespace grid::tools
 
-#endif  // GRID_TOOLS_GRIDCTL_BENCH_LINK_H_
+#endif  // GRID_TOOLS_GRIDCTL_BENCH_BENCH_LINK_H_

@@ -2,8 +2,8 @@
 //
 //   absl::StatusOr<SavedResult> before = ParseSavedResult("before.json", text);
 //   ComparisonText({*before, *after}), ComparisonPicture({*before, *after})
-#ifndef GRID_TOOLS_GRIDCTL_BENCH_COMPARISON_H_
-#define GRID_TOOLS_GRIDCTL_BENCH_COMPARISON_H_
+#ifndef GRID_TOOLS_GRIDCTL_BENCH_BENCH_COMPARISON_H_
+#define GRID_TOOLS_GRIDCTL_BENCH_BENCH_COMPARISON_H_
 
 #include <boost/json/object.hpp>
 #include <string>
@@ -34,4 +34,4 @@ absl::StatusOr<std::string> ComparisonPicture(const std::vector<SavedResult>& re
 
 }  // namespace grid::tools
 
-#endif  // GRID_TOOLS_GRIDCTL_BENCH_COMPARISON_H_
+#endif  // GRID_TOOLS_GRIDCTL_BENCH_BENCH_COMPARISON_H_

@@ -1,4 +1,4 @@
-#include "tools/gridctl/command_process.h"
+#include "tools/gridctl/shell/command_process.h"
 
 #include <fcntl.h>
 #include <signal.h>

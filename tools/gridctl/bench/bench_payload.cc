@@ -1,4 +1,4 @@
-#include "tools/gridctl/bench_payload.h"
+#include "tools/gridctl/bench/bench_payload.h"
 
 #include <algorithm>
 #include <optional>

@@ -2,8 +2,8 @@
 //
 // Everything but the constructor runs on the connection's I/O thread, which is the one thread that
 // runs `io`.
-#ifndef GRID_TOOLS_GRIDCTL_BENCH_LOOP_H_
-#define GRID_TOOLS_GRIDCTL_BENCH_LOOP_H_
+#ifndef GRID_TOOLS_GRIDCTL_BENCH_BENCH_LOOP_H_
+#define GRID_TOOLS_GRIDCTL_BENCH_BENCH_LOOP_H_
 
 #include <algorithm>
 #include <boost/asio/io_context.hpp>
@@ -14,8 +14,8 @@
 
 #include "absl/status/status.h"
 #include "grid/connection.h"
-#include "tools/gridctl/bench_payload.h"
-#include "tools/gridctl/bench_result.h"
+#include "tools/gridctl/bench/bench_payload.h"
+#include "tools/gridctl/bench/bench_result.h"
 
 namespace grid::tools {
 
@@ -80,4 +80,4 @@ std::unique_ptr<BenchLoop> MakeOneWayLoop(Connection peer, const BenchOptions& o
 
 }  // namespace grid::tools
 
-#endif  // GRID_TOOLS_GRIDCTL_BENCH_LOOP_H_
+#endif  // GRID_TOOLS_GRIDCTL_BENCH_BENCH_LOOP_H_

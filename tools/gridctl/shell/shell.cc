@@ -17,12 +17,12 @@
 #include "grid/base/escape.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
-#include "tools/gridctl/command_process.h"
 #include "tools/gridctl/context.h"
-#include "tools/gridctl/line_editor.h"
 #include "tools/gridctl/output.h"
 #include "tools/gridctl/program.h"
-#include "tools/gridctl/shell_line.h"
+#include "tools/gridctl/shell/command_process.h"
+#include "tools/gridctl/shell/line_editor.h"
+#include "tools/gridctl/shell/shell_line.h"
 
 namespace grid::tools {
 namespace {

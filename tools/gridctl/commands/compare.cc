@@ -6,7 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "grid/base/text_file.h"
-#include "tools/gridctl/bench_comparison.h"
+#include "tools/gridctl/bench/bench_comparison.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"
 
