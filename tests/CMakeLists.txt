@@ -39,7 +39,7 @@ list(APPEND core_sources scenario/scenario.cc)
 list(APPEND scenario_sources scenario/scenario.cc)
 grid_join(core_sources core_scenario)
 grid_gtest(core_scenario_tests CORE SHARDS 2 TIMEOUT 2400 SOURCES ${core_sources} LABELS scenario)
-grid_join(scenario_sources scenario_actors tests/scenario/actors/)
+grid_join(scenario_sources scenario_actors "tests/scenario/(actors|topics)/")
 grid_join(scenario_sources scenario_cluster)
 grid_gtest(scenario_tests SHARDS 4 TIMEOUT 2400 SAMPLE 5 SOURCES ${scenario_sources} LABELS scenario)
 add_test(NAME digest_test COMMAND nice "${PROJECT_SOURCE_DIR}/tools/dev/digests" --twice $<TARGET_FILE:scenario_tests> 2)
@@ -58,8 +58,8 @@ endforeach()
 # The simulations alone, and optimised: for tools/soak, and for a thousand members.
 set(simulations scenario/cluster/simulation_test.cc scenario/cluster/moving_addresses_test.cc
                 scenario/actors/delivery_rules_test.cc scenario/cluster/orderly_stops_test.cc
-                scenario/actors/topic_stops_test.cc scenario/actors/revival_test.cc
-                scenario/actors/many_topics_test.cc scenario/actors/subscription_model_test.cc)
+                scenario/topics/topic_stops_test.cc scenario/actors/revival_test.cc
+                scenario/topics/many_topics_test.cc scenario/topics/subscription_model_test.cc)
 grid_join(simulations simulation)
 grid_program(simulation SOURCES ${simulations} LINK check_invariants grid_testing GTest::gmock_main)
 grid_program(gossip_simulation SOURCES unit/membership/gossip_simulation_test.cc LINK check_invariants grid_testing GTest::gmock_main)

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "handlers/stream_handler.h"
-#include "tests/scenario/actors/fleet.h"
+#include "tests/scenario/topics/fleet.h"
 
 namespace grid::fleet {
 namespace {

@@ -10,8 +10,8 @@
 
 #include "absl/strings/str_split.h"
 #include "tests/sanitized.h"
-#include "tests/scenario/actors/fleet.h"
 #include "tests/scenario/run_seeds.h"
+#include "tests/scenario/topics/fleet.h"
 
 namespace grid::fleet {
 namespace {

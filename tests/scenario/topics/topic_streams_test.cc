@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "grid/actor/internal/topics/topic_protocol.h"
-#include "tests/scenario/actors/topics_mesh.h"
+#include "tests/scenario/topics/topics_mesh.h"
 
 namespace grid::actors_test {
 namespace {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "tests/scenario/actors/fleet.h"
+#include "tests/scenario/topics/fleet.h"
 
 namespace grid::fleet {
 namespace {

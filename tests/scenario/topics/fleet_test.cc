@@ -1,5 +1,5 @@
 // The bounds on what subscribing, bursts, full mailboxes, departures and stops cost a topic.
-#include "tests/scenario/actors/fleet.h"
+#include "tests/scenario/topics/fleet.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

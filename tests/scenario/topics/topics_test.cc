@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/scenario/actors/topics_mesh.h"
+#include "tests/scenario/topics/topics_mesh.h"
 
 namespace grid::actors_test {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "grid/actor/internal/topic_filter.h"
 #include "grid/node/cluster_service.h"
-#include "tests/scenario/actors/fleet.h"
+#include "tests/scenario/topics/fleet.h"
 
 namespace grid::fleet {
 namespace {

@@ -1,6 +1,6 @@
 // TopicsTest: an ActorMesh with subscribers to r/topic that remember what they have heard.
-#ifndef GRID_TESTS_SCENARIO_ACTORS_TOPICS_MESH_H_
-#define GRID_TESTS_SCENARIO_ACTORS_TOPICS_MESH_H_
+#ifndef GRID_TESTS_SCENARIO_TOPICS_TOPICS_MESH_H_
+#define GRID_TESTS_SCENARIO_TOPICS_TOPICS_MESH_H_
 
 #include <gtest/gtest.h>
 
@@ -112,4 +112,4 @@ class TopicsTest : public ActorMesh {
 
 }  // namespace grid::actors_test
 
-#endif  // GRID_TESTS_SCENARIO_ACTORS_TOPICS_MESH_H_
+#endif  // GRID_TESTS_SCENARIO_TOPICS_TOPICS_MESH_H_

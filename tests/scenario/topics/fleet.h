@@ -1,6 +1,6 @@
 // Fleet: a simulated cluster that records each subscription and publication with its interval.
-#ifndef GRID_TESTS_SCENARIO_ACTORS_FLEET_H_
-#define GRID_TESTS_SCENARIO_ACTORS_FLEET_H_
+#ifndef GRID_TESTS_SCENARIO_TOPICS_FLEET_H_
+#define GRID_TESTS_SCENARIO_TOPICS_FLEET_H_
 
 #include <gtest/gtest.h>
 #include <algorithm>
@@ -213,4 +213,4 @@ inline std::vector<std::string> DeviceTopics(size_t count) {
 
 }  // namespace grid::fleet
 
-#endif  // GRID_TESTS_SCENARIO_ACTORS_FLEET_H_
+#endif  // GRID_TESTS_SCENARIO_TOPICS_FLEET_H_
