@@ -55,7 +55,7 @@ asio::awaitable<error_code> Channel::WriteAll(std::string_view bytes) {
   co_return error_code();
 }
 
-void Channel::Settle() {
+void Channel::EndHandshake() {
   error_code ignored;
   socket_.non_blocking(true, ignored);
   if (!tls_.has_value()) return;

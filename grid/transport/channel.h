@@ -4,9 +4,9 @@
 //   Channel plain(std::move(socket), nullptr);
 //   Channel secure(std::move(socket), &tls_context);    // then the handshake, on secure.tls()
 //
-// HTTP uses ReadSome and WriteAll. After the upgrade the transport goes on with Settle, Read, TryWrite
-// and WriteBy. Close is always abrupt: the closing handshake is the WebSocket's, and code that waits
-// for the peer uses a timer on our clock.
+// HTTP uses ReadSome and WriteAll. After the upgrade the transport goes on with EndHandshake, Read,
+// TryWrite and WriteBy. Close is always abrupt: the closing handshake is the WebSocket's, and code
+// that waits for the peer uses a timer on our clock.
 #ifndef GRID_GRID_TRANSPORT_CHANNEL_H_
 #define GRID_GRID_TRANSPORT_CHANNEL_H_
 
@@ -80,7 +80,7 @@ class Channel {
   Socket& socket() { return socket_; }
   TlsStream* tls() { return tls_.has_value() ? &*tls_ : nullptr; }
 
-  // Before Settle.
+  // Before EndHandshake.
   RemoteEnd DescribeRemoteEnd();
 
   // Puts bytes in front of what the next reads give: those that came behind an HTTP header.
@@ -89,7 +89,7 @@ class Channel {
     leftover_at_ = 0;
   }
 
-  // Before Settle. The bytes must live until the operation has completed.
+  // Before EndHandshake. The bytes must live until the operation has completed.
   asio::awaitable<std::tuple<error_code, size_t>> ReadSome(asio::mutable_buffer into);
   asio::awaitable<error_code> WriteAll(std::string_view bytes);
 
@@ -117,7 +117,7 @@ class Channel {
 
   // Makes the socket non-blocking. Asio's TLS stream, which takes a round through the event loop for
   // each record, ends, so from here on only the following functions read and write.
-  void Settle();
+  void EndHandshake();
 
   // `handler` is called with the error_code and the size, never inside these calls. `into` must
   // live until then, or until Close.
@@ -196,7 +196,7 @@ class Channel {
   Socket socket_;
   std::optional<Uninherited> uninherited_;
   std::optional<TlsStream> tls_;
-  std::optional<TlsRecords> records_;  // after Settle, in its place
+  std::optional<TlsRecords> records_;  // after EndHandshake, in its place
   std::string leftover_;
   size_t leftover_at_ = 0;
   bool resets_ = false;

@@ -160,7 +160,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     shrink_timer_.emplace(io_, *clock_, [this] { OnShrinkTimer(); });
     // TLS reads ahead, so the bytes that a frame lacks may not be missing from the socket.
     if (channel_.tls() == nullptr) mark_timer_.emplace(io_, *clock_, [this] { OnMarkTimer(); });
-    channel_.Settle();
+    channel_.EndHandshake();
     if (channel_.socket().is_open()) channel_.Uninherit();
   }
 
