@@ -66,17 +66,17 @@ std::optional<seconds> TimeUp(const ReportedMember& member, WallTime now) {
   return std::max(seconds(0), std::chrono::duration_cast<seconds>(up));
 }
 
-const MemberReport* ToldBy(const MemberReports& told, const std::string& member) {
-  for (const MemberReport& one : told.members) {
+const MemberReport* ReportFrom(const MemberReports& reports, const std::string& member) {
+  for (const MemberReport& one : reports.members) {
     if (one.member == member && one.error.empty()) return &one;
   }
   return nullptr;
 }
 
 // Of the program's handlers and actors, since the start.
-uint64_t FailedCalls(const MemberReport& told) {
+uint64_t FailedCalls(const MemberReport& report) {
   uint64_t failed = 0;
-  for (const internal::ReportedHandler& of : told.served) {
+  for (const internal::ReportedHandler& of : report.served) {
     if (of.handler >= HandlerId::kFirstOwn && of.handler <= HandlerId::kLastOwn) continue;
     for (const auto& [status, count] : of.errors) failed += count;
   }
@@ -89,9 +89,9 @@ struct Reach {
   std::vector<std::string> not_from;        // quoted
 };
 
-Reach ReachOf(const MemberReports& told, const std::string& member) {
+Reach ReachOf(const MemberReports& reports, const std::string& member) {
   Reach reach;
-  for (const MemberReport& other : told.members) {
+  for (const MemberReport& other : reports.members) {
     for (const internal::ReportedLink& link : other.links) {
       if (link.peer != member) continue;
       if (link.state == ConnectionStateName(ConnectionState::kConnected)) {
@@ -106,8 +106,8 @@ Reach ReachOf(const MemberReports& told, const std::string& member) {
 }
 
 // The directory as the queried node sees it.
-internal::DirectoryReport DirectoryOf(const MemberReports& told) {
-  return told.members.empty() ? internal::DirectoryReport() : told.members.front().directory;
+internal::DirectoryReport DirectoryOf(const MemberReports& reports) {
+  return reports.members.empty() ? internal::DirectoryReport() : reports.members.front().directory;
 }
 
 std::string QuotedList(const std::vector<std::string>& names) {
@@ -159,9 +159,9 @@ bool WasRefused(const internal::ReportedLink& link) {
 }
 
 // The advice for a member that is down or absent. `start`: "start" or "restart".
-std::string AdviceOnMissing(const MemberReports& told, const std::string& member,
+std::string AdviceOnMissing(const MemberReports& reports, const std::string& member,
                             const char* start) {
-  for (const MemberReport& other : told.members) {
+  for (const MemberReport& other : reports.members) {
     for (const internal::ReportedLink& link : other.links) {
       if (link.peer == member && WasRefused(link))
         return "its address responds, but the connection fails, as stated below";
@@ -171,10 +171,10 @@ std::string AdviceOnMissing(const MemberReports& told, const std::string& member
 }
 
 // How long ago a member that is down has left in good order. Nothing if it has not, or a list names it.
-std::optional<std::chrono::milliseconds> TimeSinceDeparture(const MemberReports& told,
+std::optional<std::chrono::milliseconds> TimeSinceDeparture(const MemberReports& reports,
                                                             const std::string& member) {
   std::optional<std::chrono::milliseconds> time;
-  for (const MemberReport& other : told.members) {
+  for (const MemberReport& other : reports.members) {
     const internal::DirectoryReport& directory = other.directory;
     if (absl::c_linear_search(directory.absent, member) ||
         absl::c_linear_search(directory.voters, member))
@@ -186,24 +186,24 @@ std::optional<std::chrono::milliseconds> TimeSinceDeparture(const MemberReports&
 }
 
 std::map<std::string, internal::SettingDifference> DifferencesOf(const ClusterReport& report,
-                                                                 const MemberReports& told) {
+                                                                 const MemberReports& reports) {
   // Leave out the peers that the program has added, because they may belong to another cluster.
   std::set<std::string> members;
-  for (const MemberReport& member : told.members)
+  for (const MemberReport& member : reports.members)
     members.insert(member.directory.absent.begin(), member.directory.absent.end());
   const auto is_plain = [](const MemberReport& member) {
     const auto found = member.directory.settings.find("directory");
     return found != member.directory.settings.end() && found->second == "none";
   };
   // A node without a directory has no members. It belongs to a cluster only if that lists it.
-  const bool is_outside = !told.members.empty() && is_plain(told.members.front()) &&
-                          !members.contains(told.members.front().member);
+  const bool is_outside = !reports.members.empty() && is_plain(reports.members.front()) &&
+                          !members.contains(reports.members.front().member);
   for (const ReportedMember& member : report.members) members.insert(member.name);
   std::map<std::string, internal::ComparedSettings> settings;
   internal::ComparedSettings read_once;  // by members of release 0.9
-  for (const MemberReport& member : told.members) {
+  for (const MemberReport& member : reports.members) {
     if (is_outside && !is_plain(member)) continue;
-    if (!members.contains(member.member) && &member != &told.members.front()) continue;
+    if (!members.contains(member.member) && &member != &reports.members.front()) continue;
     const internal::DirectoryReport& directory = member.directory;
     settings[member.member] = directory.settings;
     settings[member.member].insert(directory.newer_settings.begin(),
@@ -211,7 +211,7 @@ std::map<std::string, internal::SettingDifference> DifferencesOf(const ClusterRe
     if (!directory.public_texts.has_value())
       read_once.insert(directory.settings.begin(), directory.settings.end());
   }
-  auto differences = internal::DescribeDifferences(settings, told.is_public);
+  auto differences = internal::DescribeDifferences(settings, reports.is_public);
   for (auto& [key, difference] : differences) {
     if (key.starts_with('/') && read_once.contains(key))
       difference.text += "; a member of release 0.9 reads the id again only at a restart";
@@ -219,12 +219,12 @@ std::map<std::string, internal::SettingDifference> DifferencesOf(const ClusterRe
   return differences;
 }
 
-void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& problems) {
-  const internal::DirectoryReport queried = DirectoryOf(told);
+void AddDirectoryProblems(const MemberReports& reports, std::vector<std::string>& problems) {
+  const internal::DirectoryReport queried = DirectoryOf(reports);
   if (!queried.voters.empty() && queried.leader.empty()) {
     problems.emplace_back("the directory has no leader; it needs a majority of its voters");
   }
-  for (const MemberReport& member : told.members) {
+  for (const MemberReport& member : reports.members) {
     const internal::DirectoryReport& directory = member.directory;
     const auto add = [&](const std::string& what) {
       problems.push_back(absl::StrCat(internal::Quoted(member.member), " ", what));
@@ -268,22 +268,22 @@ void AddDirectoryProblems(const MemberReports& told, std::vector<std::string>& p
 }
 
 // The view forgets a member that is down, and never has one that did not start.
-void AddAbsentMembers(const ClusterReport& report, const MemberReports& told,
+void AddAbsentMembers(const ClusterReport& report, const MemberReports& reports,
                       std::vector<std::string>& problems) {
   std::map<std::string, std::string> listed_by;
-  for (const MemberReport& member : told.members) {
+  for (const MemberReport& member : reports.members) {
     for (const std::string& name : member.directory.absent) listed_by.emplace(name, member.member);
   }
   for (const ReportedMember& member : report.members) listed_by.erase(member.name);
   for (const auto& [name, member] : listed_by) {
     problems.push_back(absl::StrCat(internal::Quoted(name), " is absent, although ",
                                     internal::Quoted(member), " lists it; ",
-                                    AdviceOnMissing(told, name, "start")));
+                                    AdviceOnMissing(reports, name, "start")));
   }
 }
 
-void AddReportedProblems(const MemberReports& told, std::vector<std::string>& problems) {
-  for (const MemberReport& member : told.members) {
+void AddReportedProblems(const MemberReports& reports, std::vector<std::string>& problems) {
+  for (const MemberReport& member : reports.members) {
     const std::string name = internal::Quoted(member.member);
     if (member.blocked_io_threads > 0) {
       problems.push_back(name +
@@ -329,22 +329,22 @@ void AddReportedProblems(const MemberReports& told, std::vector<std::string>& pr
 }
 
 // Findings that need no action by themselves. Long polls, for example, may time out by design.
-std::vector<std::string> WarningsOf(const ClusterReport& report, const MemberReports& told) {
+std::vector<std::string> WarningsOf(const ClusterReport& report, const MemberReports& reports) {
   std::vector<std::string> warnings;
-  for (const auto& [key, difference] : DifferencesOf(report, told)) {
+  for (const auto& [key, difference] : DifferencesOf(report, reports)) {
     if (difference.is_warning) warnings.push_back(difference.text);
   }
   for (const ReportedMember& member : report.members) {
     const std::string name = internal::Quoted(member.name);
     if (member.state == "down") {
-      if (TimeSinceDeparture(told, member.name) >= kDepartureIsProblemFor)
+      if (TimeSinceDeparture(reports, member.name) >= kDepartureIsProblemFor)
         warnings.push_back(name + " has left in good order");
     } else if (member.state != "suspect" &&
                Metric(report, member, "processor").value_or(0) >= kMuch) {
       warnings.push_back(name + " has high CPU usage on its machine; see gridctl top");
     }
   }
-  for (const MemberReport& member : told.members) {
+  for (const MemberReport& member : reports.members) {
     for (const std::string& warning : member.program.warnings) {
       warnings.push_back(internal::Quoted(member.member) + " " + internal::Escaped(warning));
     }
@@ -353,16 +353,16 @@ std::vector<std::string> WarningsOf(const ClusterReport& report, const MemberRep
 }
 
 // Empty if the member has reported, was not asked, or serves no reports.
-std::string WhyNoReport(const MemberReports& told, const std::string& member) {
-  for (const MemberReport& one : told.members) {
+std::string WhyNoReport(const MemberReports& reports, const std::string& member) {
+  for (const MemberReport& one : reports.members) {
     if (one.member == member && !one.denied && one.error != internal::kServesNoReports)
       return one.error;
   }
   return "";
 }
 
-bool LeaderDelays(const MemberReports& told, const std::string& member) {
-  return std::any_of(told.members.begin(), told.members.end(), [&](const MemberReport& one) {
+bool LeaderDelays(const MemberReports& reports, const std::string& member) {
+  return std::any_of(reports.members.begin(), reports.members.end(), [&](const MemberReport& one) {
     const std::vector<std::string>& successors = one.directory.successors;
     return one.directory.wait_seconds > 0 ||
            std::count(successors.begin(), successors.end(), member) > 0;
@@ -370,14 +370,14 @@ bool LeaderDelays(const MemberReports& told, const std::string& member) {
 }
 
 // A member is joining while the queried node's directory does not list it.
-const char* AdviceOnJoining(const MemberReports& told, const std::string& member) {
-  if (LeaderDelays(told, member)) return ", while the directory leader waits out a lease";
-  const internal::DirectoryReport queried = DirectoryOf(told);
+const char* AdviceOnJoining(const MemberReports& reports, const std::string& member) {
+  if (LeaderDelays(reports, member)) return ", while the directory leader waits out a lease";
+  const internal::DirectoryReport queried = DirectoryOf(reports);
   const auto directory = queried.settings.find("directory");
   if (directory == queried.settings.end() || !directory->second.starts_with("etcd"))
     return "; if this lasts, check that the directory has a leader that lists it as a --peer";
-  const MemberReport* const own = ToldBy(told, member);
-  if (own == nullptr || own == &told.members.front() || !own->directory.etcd_problem.empty() ||
+  const MemberReport* const own = ReportFrom(reports, member);
+  if (own == nullptr || own == &reports.members.front() || !own->directory.etcd_problem.empty() ||
       !queried.etcd_problem.empty())
     return "; if this lasts, check etcd";
   return ": the queried node does not see its names in etcd; if this lasts, check that all members "
@@ -409,18 +409,18 @@ void AddReportToJson(const MemberReport& own, boost::json::object& out) {
   for (const auto& [series, value] : program.metrics) metrics[series] = value;
 }
 
-std::string ClusterSummaryText(const MemberReports& told) {
-  const internal::DirectoryReport directory = DirectoryOf(told);
+std::string ClusterSummaryText(const MemberReports& reports) {
+  const internal::DirectoryReport directory = DirectoryOf(reports);
   std::string text;
-  if (!told.members.empty() && !told.members.front().cluster.empty()) {
-    text = absl::StrCat("cluster: ", internal::Quoted(told.members.front().cluster), "\n");
+  if (!reports.members.empty() && !reports.members.front().cluster.empty()) {
+    text = absl::StrCat("cluster: ", internal::Quoted(reports.members.front().cluster), "\n");
   }
   if (!directory.voters.empty()) {
     text += absl::StrCat("directory leader: ",
                          directory.leader.empty() ? "none" : internal::Quoted(directory.leader),
                          "\nvoters: ", QuotedList(directory.voters), "\n");
   }
-  for (const MemberReport& member : told.members) {
+  for (const MemberReport& member : reports.members) {
     if (member.directory.watches_silent == 0) continue;
     absl::StrAppend(&text, "silent etcd watches restarted by ", internal::Quoted(member.member),
                     ": ", member.directory.watches_silent, "\n");
@@ -428,10 +428,10 @@ std::string ClusterSummaryText(const MemberReports& told) {
   return text.empty() ? text : "\n" + text;
 }
 
-std::string ProgramMetricsText(const MemberReports& told) {
+std::string ProgramMetricsText(const MemberReports& reports) {
   std::vector<TextRow> rows;
   std::string more;
-  for (const MemberReport& member : told.members) {
+  for (const MemberReport& member : reports.members) {
     const std::string name = internal::Quoted(member.member);
     for (const auto& [series, value] : member.program.metrics)
       rows.push_back({series, name, value});
@@ -493,10 +493,10 @@ std::string Bytes(std::optional<double> bytes) {
 
 }  // namespace
 
-ClusterReport MembersThatReport(const MemberReports& told) {
+ClusterReport MembersThatReport(const MemberReports& reports) {
   ClusterReport report;
-  for (const MemberReport& member : told.members) {
-    const bool up = member.error.empty() || ReachOf(told, member.member).not_from.empty();
+  for (const MemberReport& member : reports.members) {
+    const bool up = member.error.empty() || ReachOf(reports, member.member).not_from.empty();
     report.members.push_back({.name = member.member, .state = up ? "up" : "suspect"});
   }
   std::sort(report.members.begin(), report.members.end(),
@@ -504,8 +504,8 @@ ClusterReport MembersThatReport(const MemberReports& told) {
   return report;
 }
 
-MemberReports ForPublicPage(MemberReports told) {
-  for (MemberReport& member : told.members) {
+MemberReports ForPublicPage(MemberReports reports) {
+  for (MemberReport& member : reports.members) {
     if (!member.error_kind.empty()) member.error = member.error_kind;
     internal::DirectoryReport& directory = member.directory;
     // The reason why an older member's program is not ready may be that of its node.
@@ -521,14 +521,14 @@ MemberReports ForPublicPage(MemberReports told) {
       link.kind = link.error = link.kind.value_or(KindOfRefusalByText(link.error));
     }
   }
-  told.is_public = true;
-  return told;
+  reports.is_public = true;
+  return reports;
 }
 
-std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberReports& told) {
+std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberReports& reports) {
   std::vector<std::string> problems;
   // The differences come first, because they cause many of the other problems.
-  for (const auto& [key, difference] : DifferencesOf(report, told)) {
+  for (const auto& [key, difference] : DifferencesOf(report, reports)) {
     if (!difference.is_warning) problems.push_back(difference.text);
   }
   if (!report.majority) {
@@ -541,23 +541,23 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
       problems.push_back(absl::StrCat(internal::Quoted(member.name), " ", what));
     };
     if (member.state == "joining")
-      add(absl::StrCat("is still joining", AdviceOnJoining(told, member.name)));
+      add(absl::StrCat("is still joining", AdviceOnJoining(reports, member.name)));
     if (member.state == "suspect") add("does not respond; check its process and the network");
     if (member.state == "leaving") add("is draining");
     if (member.state == "down") {
-      const auto departed = TimeSinceDeparture(told, member.name);
+      const auto departed = TimeSinceDeparture(reports, member.name);
       if (!departed.has_value()) {
-        add("is down; " + AdviceOnMissing(told, member.name, "restart"));
+        add("is down; " + AdviceOnMissing(reports, member.name, "restart"));
       } else if (*departed < kDepartureIsProblemFor) {
         add("is down: it has just left in good order");
       }
     }
     if (member.state == "down" || member.state == "suspect") continue;
-    const Reach reach = ReachOf(told, member.name);
+    const Reach reach = ReachOf(reports, member.name);
     if (!reach.not_from.empty()) {
       add("is unreachable from " + absl::StrJoin(reach.not_from, ", ") +
           "; the log of the dialling node has the reason");
-    } else if (const std::string why = WhyNoReport(told, member.name);
+    } else if (const std::string why = WhyNoReport(reports, member.name);
                !why.empty() && member.state != "leaving") {
       add("did not report (" + internal::Escaped(why) +
           "); check whether its process is frozen or overloaded");
@@ -565,24 +565,24 @@ std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberRep
     if (Metric(report, member, "memory").value_or(0) >= kMuch)
       add("is low on memory; see gridctl top");
   }
-  AddAbsentMembers(report, told, problems);
-  AddDirectoryProblems(told, problems);
-  AddReportedProblems(told, problems);
+  AddAbsentMembers(report, reports, problems);
+  AddDirectoryProblems(reports, problems);
+  AddReportedProblems(reports, problems);
   return problems;
 }
 
 std::string ClusterStatusText(const ClusterReport& report, WallTime now,
-                              const MemberReports& told) {
+                              const MemberReports& reports) {
   std::vector<TextRow> rows = {{"member", "state", "ready", "program", "version", "up",
                                 "round trip", "CPU", "memory", "requests", "errors", "messages/s",
                                 "bytes/s", "actors"}};
   for (const ReportedMember& member : report.members) {
     const std::optional<seconds> up = TimeUp(member, now);
     const auto metric = [&](const char* name) { return Metric(report, member, name); };
-    const MemberReport* const own = ToldBy(told, member.name);
+    const MemberReport* const own = ReportFrom(reports, member.name);
     rows.push_back({internal::Quoted(member.name), member.state, ReadyCell(own), ProgramCell(own),
                     own ? internal::Quoted(own->version) : "-", up ? TimeText(*up) : "-",
-                    ShortTime(ReachOf(told, member.name).round_trip), Share(metric("processor")),
+                    ShortTime(ReachOf(reports, member.name).round_trip), Share(metric("processor")),
                     Share(metric("memory")), Number(metric("requests")),
                     own ? absl::StrCat(FailedCalls(*own)) : "-", Number(metric("messages")),
                     Bytes(metric("bytes")), Number(metric("actors"))});
@@ -590,47 +590,48 @@ std::string ClusterStatusText(const ClusterReport& report, WallTime now,
   std::string text = "no members yet: the queried node is still joining\n";
   if (!report.members.empty()) {
     RemoveEmptyColumns(rows);
-    text = TextTable(rows) + ClusterSummaryText(told) + KindVersionsText(report) +
-           ProgramMetricsText(told);
+    text = TextTable(rows) + ClusterSummaryText(reports) + KindVersionsText(report) +
+           ProgramMetricsText(reports);
   }
-  std::vector<std::string> lines = ProblemsOf(report, told);
-  for (const std::string& warning : WarningsOf(report, told))
+  std::vector<std::string> lines = ProblemsOf(report, reports);
+  for (const std::string& warning : WarningsOf(report, reports))
     lines.push_back("warning: " + warning);
   if (!lines.empty()) absl::StrAppend(&text, "\n", absl::StrJoin(lines, "\n"), "\n");
   return text;
 }
 
 boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
-                                      const MemberReports& told) {
+                                      const MemberReports& reports) {
   boost::json::array members = MembersToJson(report);
   std::map<std::string, boost::json::array> differs_in;
-  for (const auto& [key, difference] : DifferencesOf(report, told)) {
+  for (const auto& [key, difference] : DifferencesOf(report, reports)) {
     for (const std::string& odd : difference.odd_members) differs_in[odd].emplace_back(key);
   }
   for (size_t i = 0; i < members.size(); ++i) {
     const ReportedMember& member = report.members[i];
     boost::json::object& out = members[i].as_object();
     if (const std::optional<seconds> up = TimeUp(member, now)) out["up_seconds"] = up->count();
-    if (const MemberReport* const own = ToldBy(told, member.name)) AddReportToJson(*own, out);
-    const Reach reach = ReachOf(told, member.name);
+    if (const MemberReport* const own = ReportFrom(reports, member.name))
+      AddReportToJson(*own, out);
+    const Reach reach = ReachOf(reports, member.name);
     if (reach.round_trip.count() > 0) out["round_trip_us"] = reach.round_trip.count();
     if (differs_in.contains(member.name)) out["differs_in"] = differs_in[member.name];
   }
   boost::json::array problems;
-  for (const std::string& problem : ProblemsOf(report, told)) problems.emplace_back(problem);
+  for (const std::string& problem : ProblemsOf(report, reports)) problems.emplace_back(problem);
   boost::json::object status{{"majority", report.majority},
                              {"members", std::move(members)},
                              {"problems", std::move(problems)}};
   boost::json::array& warnings = status["warnings"].emplace_array();
-  for (const std::string& warning : WarningsOf(report, told)) warnings.emplace_back(warning);
-  if (const internal::DirectoryReport directory = DirectoryOf(told); !directory.voters.empty()) {
+  for (const std::string& warning : WarningsOf(report, reports)) warnings.emplace_back(warning);
+  if (const internal::DirectoryReport directory = DirectoryOf(reports); !directory.voters.empty()) {
     boost::json::array voters;
     for (const std::string& voter : directory.voters) voters.emplace_back(internal::Quoted(voter));
     status["voters"] = std::move(voters);
     if (!directory.leader.empty()) status["leader"] = internal::Quoted(directory.leader);
   }
-  if (!told.members.empty() && !told.members.front().cluster.empty()) {
-    status["cluster"] = told.members.front().cluster;
+  if (!reports.members.empty() && !reports.members.front().cluster.empty()) {
+    status["cluster"] = reports.members.front().cluster;
   }
   return status;
 }

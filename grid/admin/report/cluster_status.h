@@ -19,27 +19,27 @@
 namespace grid::admin {
 
 // The member list of a node without a directory: itself and its peers. A peer is up while it is connected.
-internal::ClusterReport MembersThatReport(const internal::MemberReports& told);
+internal::ClusterReport MembersThatReport(const internal::MemberReports& reports);
 
-// `told` is what the members say themselves, as far as they were asked.
+// `reports` comes from the members themselves, as far as they were asked.
 
 // For a page that needs no token: replaces the errors of peers, etcd and discovery by their kinds.
-internal::MemberReports ForPublicPage(internal::MemberReports told);
+internal::MemberReports ForPublicPage(internal::MemberReports reports);
 
 // One sentence each; none: all is well.
 std::vector<std::string> ProblemsOf(const internal::ClusterReport& report,
-                                    const internal::MemberReports& told = {});
+                                    const internal::MemberReports& reports = {});
 
 // The table without its empty columns, the programs' metrics, and what is wrong.
 std::string ClusterStatusText(const internal::ClusterReport& report, WallTime now,
-                              const internal::MemberReports& told = {});
+                              const internal::MemberReports& reports = {});
 // {"members", "problems", "warnings", "majority", "cluster", and "leader" and "voters" of a hosted
 // directory}.
 // The members are as MembersToJson has them, with these fields where they are known: "up_seconds",
 // "version", "round_trip_us", "errors", "certificate_days", "program", "program_version", "ready",
 // "metrics", "more_metrics", "stuck", "stuck_actors" and "differs_in".
 boost::json::object ClusterStatusJson(const internal::ClusterReport& report, WallTime now,
-                                      const internal::MemberReports& told = {});
+                                      const internal::MemberReports& reports = {});
 
 }  // namespace grid::admin
 
