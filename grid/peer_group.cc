@@ -108,7 +108,8 @@ class GroupStream final : public StreamObserver {
 };
 
 // Waits for all peers at once, until enough of them take calls or too many have failed. A draining peer
-// counts once no first dial is in flight.
+// counts only after the first dial of every peer has ended, because one of those dials may still
+// reach a peer that takes calls.
 class EnoughConnections final : public std::enable_shared_from_this<EnoughConnections> {
  public:
   EnoughConnections(const internal::ManagerContext& context, size_t needed,
