@@ -2,16 +2,20 @@
 
 #include <algorithm>
 #include <chrono>
+#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/system/own_publications.h"
+#include "grid/actor/internal/host/subscription_box.h"
 #include "grid/actor/internal/system/system_core.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/placement.h"
 #include "grid/node/cluster_discovery.h"
 #include "grid/node/subscriber_moves.h"
@@ -71,6 +75,87 @@ class StopSteps {
   const Clock& clock_;
   const WaitForStep wait_;
   SubscriberMoves* const moves_;
+};
+
+using LocalPatterns = std::multimap<std::string, std::shared_ptr<Resident>>;
+
+std::vector<std::shared_ptr<Resident>> LocalSubscribers(const SystemCore& system,
+                                                        const LocalPatterns& patterns,
+                                                        const Selector& selector) {
+  std::vector<std::shared_ptr<Resident>> found =
+      system.All(selector.under().value_or(Path::Root()));
+  std::erase_if(found, [&](const auto& resident) { return !selector.Matches(resident->entry()); });
+  if (selector.under().has_value() && selector.where().empty())
+    ForEachMatch(patterns, selector.under()->text(),
+                 [&](const auto& one) { found.push_back(one); });
+  return found;
+}
+
+// The publications that a node has begun before its stop, and has yet to deliver to its own
+// subscribers. The stop ends these subscribers only afterwards.
+class OwnPublications {
+ public:
+  explicit OwnPublications(SystemCore& system) : system_(system) {
+    LocalPatterns patterns;
+    for (const auto& resident : system.All(*Path::Parse(kPatternsPath)))
+      patterns.emplace(PatternOf(resident->entry()), resident);
+    for (const auto& publisher : system_.env()->Publishers()) {
+      std::optional<LocalBacklog> backlog = publisher->Backlog();
+      if (!backlog.has_value()) continue;
+      std::vector<Receivers::iterator> receivers;
+      for (const auto& resident : LocalSubscribers(system, patterns, backlog->selector)) {
+        const std::shared_ptr<SubscriptionBox> subscription = SubscriptionOf(*resident);
+        const auto actor = subscription != nullptr ? subscription->Receiver() : resident->box();
+        if (actor == nullptr) continue;
+        Receiver& receiver =
+            receivers.emplace_back(receivers_.try_emplace(actor->name()).first)->second;
+        ++receiver.backlogs;
+        receiver.holders.insert(actor);
+      }
+      if (!receivers.empty()) backlogs_.push_back({*std::move(backlog), std::move(receivers)});
+    }
+  }
+
+  bool IsFinished() const { return backlogs_.empty(); }
+  // Whether `actor` must keep running. If so, closes it to other nodes, whose messages would
+  // prolong the stop.
+  bool Spares(const Name& actor) {
+    const auto found = receivers_.find(actor);
+    if (found == receivers_.end()) return false;
+    for (const auto& holder : found->second.holders) holder->CloseToOthers();
+    return true;
+  }
+  // Removes the finished backlogs, or with `time_is_up` all, and counts their undelivered messages as
+  // lost. True: some actor is no longer spared.
+  bool Advance(bool time_is_up) {
+    const size_t before = receivers_.size();
+    std::erase_if(backlogs_, [&](const Backlog& backlog) {
+      const LocalBacklog::Left left = backlog.publications.left();
+      // Without the directory, an unaddressed publication would wait until the time is up.
+      if ((left.awaited || (left.unaddressed && system_.HasSession())) && !time_is_up) return false;
+      system_.env()->lost_publications() += left.undelivered;
+      for (const auto receiver : backlog.receivers) {
+        if (--receiver->second.backlogs == 0) receivers_.erase(receiver);
+      }
+      return true;
+    });
+    return receivers_.size() < before;
+  }
+
+ private:
+  struct Receiver {
+    size_t backlogs = 0;
+    std::set<std::shared_ptr<ResidentBox>> holders;
+  };
+  using Receivers = std::map<Name, Receiver>;
+  struct Backlog {
+    LocalBacklog publications;
+    std::vector<Receivers::iterator> receivers;
+  };
+
+  SystemCore& system_;
+  Receivers receivers_;
+  std::vector<Backlog> backlogs_;
 };
 
 bool HasWorkInStop(const Member* member) {
