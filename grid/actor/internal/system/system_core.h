@@ -132,9 +132,9 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void Claim(const Name& name, const ActorOptions& options, ClaimedFunction done);
   void OnRegistered(const ActorOptions& options, absl::StatusOr<Registration> registered,
                     ClaimedFunction done);
-  // From now on `box` gets the letters. It is told when the lease is lost, unless the name can be
-  // registered again.
-  void Settle(const std::shared_ptr<Resident>& resident, const std::shared_ptr<ResidentBox>& box);
+  // Delivers the resident's messages to `box`. A lost lease is reported to `box`, unless the name is
+  // shared and so can be registered again.
+  void Attach(const std::shared_ptr<Resident>& resident, const std::shared_ptr<ResidentBox>& box);
   void OnLeaseLost(const std::shared_ptr<Resident>& resident, const LeaseToken& token);
   // For a shared name, which is registered again after a lost lease.
   void HoldShared(const std::shared_ptr<Resident>& resident);
