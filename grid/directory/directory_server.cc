@@ -146,7 +146,7 @@ class ServedWatch final : public CreationNumber, public std::enable_shared_from_
   void OnWritten(const absl::Status& written, bool last) {
     if (over_ || !written.ok() || last) return End(absl::OkStatus());
     writing_ = false;
-    if (!caught_up_ || readers_->second < Followers::kManyReaders) return Resume();
+    if (!caught_up_ || readers_->second < SubscriptionConfirmer::kManyReaders) return Resume();
     Clock& clock = open_->host->clock();
     if (!pause_.has_value()) {
       pause_.emplace(open_->io, clock, [this] {

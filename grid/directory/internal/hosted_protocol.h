@@ -128,7 +128,7 @@ struct WatchEventMessage {
   // The watch ends, as the directory is kept by that host; at most one. Without entries.
   std::vector<std::string> keeper = {};
   bool feed = false;                // confirms WatchMessage::feed
-  uint64_t follower = 0, mark = 0;  // a mark follows the entries (server/followers.h); 0: none
+  uint64_t follower = 0, mark = 0;  // a mark follows the entries (SubscriptionConfirmer); 0: none
   MSGPACK_DEFINE_MAP(kind, more, entries, incomplete, keeper, feed, follower, mark);
 };
 // Most entries in one message: 256 of the largest are some 5 MiB.

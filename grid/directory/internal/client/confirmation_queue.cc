@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/client/directory_core.h"
-#include "grid/directory/internal/server/followers.h"
+#include "grid/directory/internal/server/subscription_confirmer.h"
 
 namespace grid::internal {
 
@@ -33,7 +33,7 @@ void ConfirmationQueue::SendBatch() {
   std::vector<Name> names;
   for (size_t i = 0; i < std::min(waiting_.size(), kNamesPerConfirmation); ++i)
     names.push_back(waiting_[i].name);
-  core_.backend().Confirm(names, Followers::kLongestWait + core_.options().attempt,
+  core_.backend().Confirm(names, SubscriptionConfirmer::kLongestWait + core_.options().attempt,
                           [this, size = names.size()](const auto& late) { OnBatch(size, late); });
 }
 

@@ -1,5 +1,5 @@
 // ConfirmationQueue: the member's new subscriptions, while they wait until other nodes know of them
-// (server/followers.h). One batch is in flight at a time.
+// (server/subscription_confirmer.h). One batch is in flight at a time.
 //
 // A program that subscribes in a loop would wait for the most distant publisher each time. Such waits
 // spend a credit of time, and without credit a subscription stays unconfirmed.

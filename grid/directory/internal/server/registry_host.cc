@@ -69,7 +69,7 @@ void RegistryHost::AwaitUnknownMembers() {
 
 void RegistryHost::Drop() {
   if (registry_ == nullptr) return;
-  followers_.Abort();
+  confirmer_.Abort();
   for (Watch* watch : watches_) {
     watch->watch_.reset();
     (*watch->ready_)();
@@ -150,30 +150,31 @@ bool RegistryHost::Reachable(const std::string& member) const {
 
 bool RegistryHost::HasFollowers(const Entry& entry) {
   std::lock_guard lock(mutex_);
-  return entry.holding == Holding::kShared && followers_.AnyUses(entry.name, entry.member);
+  return entry.holding == Holding::kShared && confirmer_.AnyUses(entry.name, entry.member);
 }
 
-void RegistryHost::Confirm(std::vector<Name> names, std::string member, Followers::Done done) {
+void RegistryHost::Confirm(std::vector<Name> names, std::string member,
+                           SubscriptionConfirmer::Done done) {
   std::lock_guard lock(mutex_);
   if (!Keeps()) return done(std::vector<std::string>(names.size()));
-  const uint64_t request = followers_.Confirm(std::move(names), std::move(member), std::move(done));
-  alarms_->After(Followers::kLongestWait,
+  const uint64_t request = confirmer_.Confirm(std::move(names), std::move(member), std::move(done));
+  alarms_->After(SubscriptionConfirmer::kLongestWait,
                  IfAlive(this, &RegistryHost::ExpireConfirmation, request));
 }
 
 void RegistryHost::ExpireConfirmation(uint64_t request) {
   std::lock_guard lock(mutex_);
-  followers_.Expire(request);
+  confirmer_.Expire(request);
 }
 
 void RegistryHost::OnLookup(const std::string& node, const Selector& selector) {
   std::lock_guard lock(mutex_);
-  if (selector.under().has_value()) followers_.OnLookup(node, *selector.under());
+  if (selector.under().has_value()) confirmer_.OnLookup(node, *selector.under());
 }
 
 void RegistryHost::OnApplied(const std::string& node, uint64_t follower, uint64_t mark) {
   std::lock_guard lock(mutex_);
-  followers_.OnApplied(node, follower, mark);
+  confirmer_.OnApplied(node, follower, mark);
 }
 
 // --- Watches ---
@@ -199,14 +200,14 @@ absl::StatusOr<std::unique_ptr<RegistryHost::Watch>> RegistryHost::StartWatch(
     (*to->ready_)();
   };
   const bool by_lookups = use == WatchUse::kFeed && registry_->IsComplete(now);
-  started->follower_ = followers_.Add(node, *selector.under(), by_lookups, send);
+  started->follower_ = confirmer_.Add(node, *selector.under(), by_lookups, send);
   return started;
 }
 
 RegistryHost::Watch::~Watch() {
   std::lock_guard lock(host_->mutex_);
   host_->watches_.erase(this);
-  host_->followers_.Remove(follower_);
+  host_->confirmer_.Remove(follower_);
   watch_.reset();
 }
 

@@ -26,7 +26,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "grid/base/creation_order.h"
-#include "grid/directory/internal/server/followers.h"
+#include "grid/directory/internal/server/subscription_confirmer.h"
 #include "grid/directory/registry.h"
 #include "grid/loop/alarms.h"
 #include "grid/loop/loop_timer.h"
@@ -84,9 +84,9 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   void SetReachable(const std::string& member, bool reachable);
   bool Reachable(const std::string& member) const;
 
-  // As in Followers. `done` is called with the lock held, on any thread: it may only post.
+  // As in SubscriptionConfirmer. `done` runs under the lock, on any thread: it may only post.
   bool HasFollowers(const Entry& entry);
-  void Confirm(std::vector<Name> names, std::string member, Followers::Done done);
+  void Confirm(std::vector<Name> names, std::string member, SubscriptionConfirmer::Done done);
   void OnLookup(const std::string& node, const Selector& selector);
   void OnApplied(const std::string& node, uint64_t follower, uint64_t mark);
 
@@ -110,7 +110,7 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
     const std::shared_ptr<RegistryHost> host_;
     const std::shared_ptr<absl::AnyInvocable<void()>> ready_;
     std::unique_ptr<Registry::Watch> watch_;  // null: its table has gone
-    uint64_t follower_ = 0;                   // its id in Followers; 0: none
+    uint64_t follower_ = 0;                   // its id in SubscriptionConfirmer; 0: none
     uint64_t mark_ = 0;
     bool urgent_ = false;
   };
@@ -137,7 +137,7 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   size_t referred_ ABSL_GUARDED_BY(mutex_) = 0;  // callers
   std::set<Watch*, OldestFirst> watches_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> unreachable_ ABSL_GUARDED_BY(mutex_);
-  Followers followers_ ABSL_GUARDED_BY(mutex_);
+  SubscriptionConfirmer confirmer_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<Alarms> alarms_;  // set by StartTimer
 };
 

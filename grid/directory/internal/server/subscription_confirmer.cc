@@ -1,4 +1,4 @@
-#include "grid/directory/internal/server/followers.h"
+#include "grid/directory/internal/server/subscription_confirmer.h"
 
 #include <algorithm>
 #include <utility>
@@ -7,12 +7,12 @@
 
 namespace grid::internal {
 
-void Followers::TopicFilter::Add(std::string_view topic) {
+void SubscriptionConfirmer::TopicFilter::Add(std::string_view topic) {
   const size_t hash = std::hash<std::string_view>()(topic);
   bits_.set(hash % kBits).set(hash / kBits % kBits);
 }
 
-bool Followers::TopicFilter::MayHaveAbove(const Name& name) const {
+bool SubscriptionConfirmer::TopicFilter::MayHaveAbove(const Name& name) const {
   for (std::string_view path = name.text();; path = path.substr(0, path.rfind('/'))) {
     const size_t hash = std::hash<std::string_view>()(path);
     if (bits_[hash % kBits] && bits_[hash / kBits % kBits]) return true;
@@ -20,7 +20,8 @@ bool Followers::TopicFilter::MayHaveAbove(const Name& name) const {
   }
 }
 
-uint64_t Followers::Add(const std::string& node, const Path& path, bool by_lookups, SendMark send) {
+uint64_t SubscriptionConfirmer::Add(const std::string& node, const Path& path, bool by_lookups,
+                                    SendMark send) {
   const uint64_t id = ++last_number_;
   Watch watch{nodes_.try_emplace(node).first, by_path_.emplace(path.text(), id), std::move(send)};
   Node& owner = watch.node->second;
@@ -36,7 +37,7 @@ uint64_t Followers::Add(const std::string& node, const Path& path, bool by_looku
   return id;
 }
 
-void Followers::Remove(uint64_t id) {
+void SubscriptionConfirmer::Remove(uint64_t id) {
   const auto removed = watches_.extract(id);
   if (removed.empty()) return;
   const Watch& watch = removed.mapped();
@@ -45,13 +46,13 @@ void Followers::Remove(uint64_t id) {
   Release(id, last_number_);
 }
 
-void Followers::OnLookup(const std::string& node, const Path& topic) {
+void SubscriptionConfirmer::OnLookup(const std::string& node, const Path& topic) {
   const auto found = nodes_.find(node);
   if (found == nodes_.end()) return;
   if (const auto filter = found->second.looked_up.lock()) filter->Add(topic.text());
 }
 
-void Followers::OnApplied(const std::string& node, uint64_t id, uint64_t mark) {
+void SubscriptionConfirmer::OnApplied(const std::string& node, uint64_t id, uint64_t mark) {
   const auto found = watches_.find(id);
   if (found == watches_.end() || found->second.node->first != node) return;
   Watch& watch = found->second;
@@ -60,7 +61,7 @@ void Followers::OnApplied(const std::string& node, uint64_t id, uint64_t mark) {
   Release(id, mark);
 }
 
-void Followers::Release(uint64_t id, uint64_t mark) {
+void SubscriptionConfirmer::Release(uint64_t id, uint64_t mark) {
   for (auto next = requests_.begin(); next != requests_.end() && next->first <= mark;) {
     const auto at = next++;
     std::set<uint64_t>& awaited = at->second.awaited;
@@ -69,7 +70,7 @@ void Followers::Release(uint64_t id, uint64_t mark) {
   }
 }
 
-std::vector<uint64_t> Followers::UsersOf(const Name& name, const std::string& member) {
+std::vector<uint64_t> SubscriptionConfirmer::UsersOf(const Name& name, const std::string& member) {
   std::vector<uint64_t> users;
   ForEachAbove(by_path_, name, [&](uint64_t id) {
     const Watch& watch = watches_.at(id);
@@ -80,17 +81,17 @@ std::vector<uint64_t> Followers::UsersOf(const Name& name, const std::string& me
   return users;
 }
 
-bool Followers::AnyUses(const Name& name, const std::string& member) {
+bool SubscriptionConfirmer::AnyUses(const Name& name, const std::string& member) {
   return !UsersOf(name, member).empty();
 }
 
-uint64_t Followers::Confirm(std::vector<Name> names, std::string member, Done done) {
+uint64_t SubscriptionConfirmer::Confirm(std::vector<Name> names, std::string member, Done done) {
   Request request{std::move(names), std::move(member), std::move(done)};
   Advance(requests_.emplace(++last_number_, std::move(request)).first, /*may_wait=*/true);
   return last_number_;
 }
 
-void Followers::Expire(uint64_t request) {
+void SubscriptionConfirmer::Expire(uint64_t request) {
   const auto at = requests_.find(request);
   if (at == requests_.end()) return;
   for (const uint64_t id : std::exchange(at->second.awaited, {}))
@@ -98,12 +99,12 @@ void Followers::Expire(uint64_t request) {
   Advance(at, /*may_wait=*/false);
 }
 
-void Followers::Abort() {
+void SubscriptionConfirmer::Abort() {
   for (auto& [mark, request] : std::exchange(requests_, {}))
     request.done(std::vector<std::string>(request.names.size()));
 }
 
-void Followers::Advance(Requests::iterator at, bool may_wait) {
+void SubscriptionConfirmer::Advance(Requests::iterator at, bool may_wait) {
   auto& [mark, request] = *at;
   std::vector<std::string> late;
   for (const Name& name : request.names) {

@@ -1,13 +1,13 @@
-// Followers: the watches with which nodes cache the subscribers of their topics. The directory leader
-// uses them to confirm that all publishers know of a new subscription.
+// SubscriptionConfirmer: confirms, on the directory leader, that all publishers know of a new
+// subscription. It tracks followers: the watches with which nodes cache their topics' subscribers.
 //
 //   member --Confirm(names)--> leader --a mark behind the changes--> each node that uses such a topic
 //   member <------done-------- leader <----------OnApplied---------- the node has applied the changes
 //
 // A node that misses the deadline is late. It still gets marks, but no request waits for it until it has
 // applied one. A state machine without I/O, locks or a clock. Callbacks must not call it.
-#ifndef GRID_GRID_DIRECTORY_INTERNAL_SERVER_FOLLOWERS_H_
-#define GRID_GRID_DIRECTORY_INTERNAL_SERVER_FOLLOWERS_H_
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_SERVER_SUBSCRIPTION_CONFIRMER_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_SERVER_SUBSCRIPTION_CONFIRMER_H_
 
 #include <bitset>
 #include <chrono>
@@ -26,7 +26,7 @@
 
 namespace grid::internal {
 
-class Followers {
+class SubscriptionConfirmer {
  public:
   static constexpr std::chrono::seconds kLongestWait{1};
   // With this many readers, the leader gathers changes and marks during a pause.
@@ -101,4 +101,4 @@ class Followers {
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_DIRECTORY_INTERNAL_SERVER_FOLLOWERS_H_
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_SERVER_SUBSCRIPTION_CONFIRMER_H_
