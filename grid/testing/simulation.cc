@@ -526,7 +526,11 @@ void Simulation::UpdateLinks(int node) {
     if (other == node) continue;
     const bool passes = !cut_[Index(std::min(node, other))][Index(std::max(node, other))] &&
                         !hosts_[Index(node)].suspended && !hosts_[Index(other)].suspended;
-    passes ? cluster_->Heal(node, other) : cluster_->Partition(node, other);
+    if (passes) {
+      cluster_->Heal(node, other);
+    } else {
+      cluster_->Partition(node, other);
+    }
   }
 }
 

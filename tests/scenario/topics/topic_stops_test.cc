@@ -788,7 +788,11 @@ TEST(OwnSubscriptionsTest, SubscriptionWithAnOlderPublisherIsReleasedBeforeItsAc
     testing::MemoryNetworkOptions network;
     network.min_latency = network.max_latency = milliseconds(50);
     Chat chat(40, /*rooms=*/3, network);
-    older ? PublishAsOlderRelease(chat) : chat.MakePublisher(kClient, /*groups=*/false);
+    if (older) {
+      PublishAsOlderRelease(chat);
+    } else {
+      chat.MakePublisher(kClient, /*groups=*/false);
+    }
     const auto holds = [&](const char* path) {
       return std::ranges::any_of(
           chat.simulation.actors(chat.host).Residents(),
