@@ -79,11 +79,9 @@ class StopSteps {
 
 using LocalPatterns = std::multimap<std::string, std::shared_ptr<Resident>>;
 
-std::vector<std::shared_ptr<Resident>> LocalSubscribers(const SystemCore& system,
-                                                        const LocalPatterns& patterns,
-                                                        const Selector& selector) {
-  std::vector<std::shared_ptr<Resident>> found =
-      system.All(selector.under().value_or(Path::Root()));
+ResidentList LocalSubscribers(const SystemCore& system, const LocalPatterns& patterns,
+                              const Selector& selector) {
+  ResidentList found = system.All(selector.under().value_or(Path::Root()));
   std::erase_if(found, [&](const auto& resident) { return !selector.Matches(resident->entry()); });
   if (selector.under().has_value() && selector.where().empty())
     ForEachMatch(patterns, selector.under()->text(),

@@ -11,11 +11,9 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_SYSTEM_SYSTEM_CORE_H_
 #define GRID_GRID_ACTOR_INTERNAL_SYSTEM_SYSTEM_CORE_H_
 
-#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -31,6 +29,7 @@
 #include "grid/actor/internal/host/residents.h"
 #include "grid/actor/internal/send/recipients_context.h"
 #include "grid/actor/internal/send/recipients_core.h"
+#include "grid/actor/internal/system/resident_index.h"
 #include "grid/actor/internal/system/router.h"
 #include "grid/actor/internal/system/subscription_ends.h"
 #include "grid/actor/internal/topics/topic_server.h"
@@ -69,7 +68,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   const std::shared_ptr<RecipientsContext>& env() const { return env_; }
   TopicTable& publishers() { return publishers_; }
   void SetCalleeStarter(CalleeStarter starter) { env_->SetCalleeStarter(std::move(starter)); }
-  std::vector<std::shared_ptr<Resident>> All(const Path& path = Path::Root()) const;
+  ResidentList All(const Path& path = Path::Root()) const;
   std::vector<Entry> List() const;
   size_t MarkAllDraining();
   void Stop(Completion<absl::Status> completion) {
@@ -155,13 +154,10 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // Completes when the actor has ended, and returns it; null if it is not here.
   std::shared_ptr<Resident> AwaitEnd(const Name& name, uint64_t epoch,
                                      Completion<absl::Status> completion);
-  // An earlier holder of the name whose fenced stop hook may still run; or null.
   std::shared_ptr<ResidentBox> FencedPredecessor(const Target& next) const;
   // Notes from when on losses count, and plans the cut of backlogs. Only the first call has an effect.
   void NoteStop(Duration limit) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void CutBacklogs();
-  void Forget(const Resident& gone) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void CountInKind(const Name& name, bool added) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void AddBacklogs(ActorStats& stats) const;
   void StopAll(StopMode mode);
   // OnDrainOver is called after `time`, and not before.
@@ -200,12 +196,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // The names of actors with Kind::revive that Close has killed. They must end with the session,
   // because other hosts take an earlier release for a deliberate stop.
   std::vector<Registration> abandoned_ ABSL_GUARDED_BY(mutex_);
-  std::multimap<std::string, std::shared_ptr<Resident>> all_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::string, uint64_t> kind_sizes_ ABSL_GUARDED_BY(mutex_);
-  std::set<std::pair<uint64_t, std::string>, std::greater<>> kinds_by_size_ ABSL_GUARDED_BY(mutex_);
-  size_t claims_ ABSL_GUARDED_BY(mutex_) = 0;  // under way
-  // Of all_, those that have ended and whose names the directory has yet to take back.
-  size_t ended_ ABSL_GUARDED_BY(mutex_) = 0;
+  ResidentIndex index_ ABSL_GUARDED_BY(mutex_);
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   bool stop_asked_ ABSL_GUARDED_BY(mutex_) = false;
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;     // stop_waiting_ is told next
