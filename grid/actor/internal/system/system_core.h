@@ -29,12 +29,12 @@
 #include "grid/actor/internal/host/residents.h"
 #include "grid/actor/internal/send/recipients_context.h"
 #include "grid/actor/internal/send/recipients_core.h"
+#include "grid/actor/internal/system/actor_monitor.h"
 #include "grid/actor/internal/system/resident_index.h"
 #include "grid/actor/internal/system/router.h"
 #include "grid/actor/internal/system/subscription_ends.h"
 #include "grid/actor/internal/topics/topic_server.h"
 #include "grid/actor/internal/topics/topic_table.h"
-#include "grid/base/log_limit.h"
 #include "grid/loop/waiting_list.h"
 
 namespace grid::internal {
@@ -158,18 +158,14 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // Notes from when on losses count, and plans the cut of backlogs. Only the first call has an effect.
   void NoteStop(Duration limit) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void CutBacklogs();
-  void AddBacklogs(ActorStats& stats) const;
   void StopAll(StopMode mode);
   // OnDrainOver is called after `time`, and not before.
   void SetDrainLimit(Duration time) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnDrainOver();
   void CheckStopped();
-  // Notices when handlers keep all threads busy, so that every other actor waits: logs a warning,
-  // and counts it. Goes on by itself.
+  // Each calls the monitor, and schedules its own next call.
   void WatchThreads();
-  // Logs the stuck actors among a batch of names behind `after`. It continues with the next batch
-  // each second, until the system stops.
-  void WatchStuckActors(const std::string& after);
+  void WatchStuckActors();
 
   CallGate entry_gate_;
   const ActorSystemOptions options_;
@@ -187,8 +183,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   const std::shared_ptr<SubscriptionEnds> subscription_ends_;
   TopicTable publishers_{options_.limits.max_locations / 2};
 
-  LogLimit starved_told_{std::chrono::minutes(1), 1};          // the control thread
-  LogLimit awaiting_warnings_{std::chrono::minutes(1), 1000};  // by kind; control thread
+  ActorMonitor monitor_;
   std::atomic<uint64_t> changes_{0};
 
   mutable std::mutex mutex_;
