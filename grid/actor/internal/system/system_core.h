@@ -33,6 +33,7 @@
 #include "grid/actor/internal/system/resident_index.h"
 #include "grid/actor/internal/system/router.h"
 #include "grid/actor/internal/system/subscription_ends.h"
+#include "grid/actor/internal/system/system_stop.h"
 #include "grid/actor/internal/topics/topic_server.h"
 #include "grid/actor/internal/topics/topic_table.h"
 #include "grid/loop/waiting_list.h"
@@ -155,12 +156,12 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   std::shared_ptr<Resident> AwaitEnd(const Name& name, uint64_t epoch,
                                      Completion<absl::Status> completion);
   std::shared_ptr<ResidentBox> FencedPredecessor(const Target& next) const;
-  // Notes from when on losses count, and plans the cut of backlogs. Only the first call has an effect.
-  void NoteStop(Duration limit) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Whether actors may still start.
+  bool IsOpen() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return directory_ != nullptr && stop_.phase() < SystemStop::Phase::kDraining;
+  }
   void CutBacklogs();
   void StopAll(StopMode mode);
-  // OnDrainOver is called after `time`, and not before.
-  void SetDrainLimit(Duration time) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void OnDrainOver();
   void CheckStopped();
   // Each calls the monitor, and schedules its own next call.
@@ -192,15 +193,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // because other hosts take an earlier release for a deliberate stop.
   std::vector<Registration> abandoned_ ABSL_GUARDED_BY(mutex_);
   ResidentIndex index_ ABSL_GUARDED_BY(mutex_);
-  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  bool stop_asked_ ABSL_GUARDED_BY(mutex_) = false;
-  bool stopped_ ABSL_GUARDED_BY(mutex_) = false;     // stop_waiting_ is told next
-  bool names_left_ ABSL_GUARDED_BY(mutex_) = false;  // names that were not taken back in time
-  std::vector<std::string> killed_ ABSL_GUARDED_BY(mutex_);  // names, at the end of the drain
-  TimePoint stop_end_ ABSL_GUARDED_BY(mutex_);
-  std::optional<uint64_t> lost_before_ ABSL_GUARDED_BY(mutex_);  // ActorRuntime::lost at BeginStop
-  std::optional<uint64_t> hooks_failed_before_ ABSL_GUARDED_BY(mutex_);  // when the stop began
-  Alarms::Id drain_limit_ ABSL_GUARDED_BY(mutex_) = {};
+  SystemStop stop_ ABSL_GUARDED_BY(mutex_){*runtime_, options_.drain};
 };
 
 }  // namespace grid::internal

@@ -23,10 +23,6 @@ class ResidentFixture : public ActorTest {
     index_.Add(resident);
     return resident;
   }
-  // An actor named "test/actor/1". It is not started, so its messages wait.
-  std::shared_ptr<ActorCell> MakeCell(const ActorOptions& options = Shared()) {
-    return Make(options, ActorFactory([] { return std::make_unique<TestActor>(); }));
-  }
 
   ResidentIndex index_;
 
