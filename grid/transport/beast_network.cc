@@ -4,7 +4,7 @@
 
 #include "grid/transport/beast_config.h"
 #include "grid/transport/certificates.h"
-#include "grid/transport/dialler.h"
+#include "grid/transport/dial_host.h"
 #include "grid/transport/dns_records.h"
 #include "grid/transport/listener.h"
 

@@ -1,4 +1,4 @@
-#include "grid/transport/dialler.h"
+#include "grid/transport/dial_host.h"
 
 #include <openssl/ssl.h>
 

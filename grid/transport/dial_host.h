@@ -1,6 +1,6 @@
 // DialHost: one attempt to connect: name lookup, TCP, TLS, HTTP upgrade, under one time-out.
-#ifndef GRID_GRID_TRANSPORT_DIALLER_H_
-#define GRID_GRID_TRANSPORT_DIALLER_H_
+#ifndef GRID_GRID_TRANSPORT_DIAL_HOST_H_
+#define GRID_GRID_TRANSPORT_DIAL_HOST_H_
 
 #include <memory>
 
@@ -21,4 +21,4 @@ void DialHost(std::shared_ptr<const BeastConfig> config, DialRequest request,
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_TRANSPORT_DIALLER_H_
+#endif  // GRID_GRID_TRANSPORT_DIAL_HOST_H_
