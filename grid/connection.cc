@@ -23,7 +23,7 @@ absl::Status MayBlock(const internal::Peer* peer) {
 
 Subroute::Subroute(std::shared_ptr<internal::Peer> peer, std::string path)
     : peer_(std::move(peer)), path_(std::move(path)), id_(MakeSubrouteId(path_, 0)) {
-  if (peer_ != nullptr) peer_->Know(id_, path_);
+  if (peer_ != nullptr) peer_->RegisterName(id_, path_);
 }
 
 Subroute Subroute::At(std::string_view part) const {

@@ -51,7 +51,7 @@ class GroupCall {
  private:
   // Returns the path, which `peer` learns for its statistics.
   std::string_view RegisterPath(const Peer& peer) const {
-    if (path_ != nullptr) peer.Know(path_id_, *path_);
+    if (path_ != nullptr) peer.RegisterName(path_id_, *path_);
     return path();
   }
 

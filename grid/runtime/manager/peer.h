@@ -192,8 +192,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   // new one.
   void Establish(Established established);
 
-  // That calls with `subroute`, an id for handler 0, are to be counted under `path`.
-  void Know(const SubrouteId& subroute, const std::string& path) const;
+  // Makes the metrics count calls with `subroute`, an id for handler 0, under `path`.
+  void RegisterName(const SubrouteId& subroute, const std::string& path) const;
   // Counts a call that has not left.
   void CountUnsent(HandlerId handler, const SubrouteId* subroute, const absl::Status& why) const;
   // The errors that no further attempt could fix.
@@ -376,7 +376,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void SendFromElsewhere(const CallArgs& args, const RequestOptions& options,
                          ReplyHandler completion,
                          const std::shared_ptr<CallCancellation>& cancellation);
-  void Know(HandlerId handler) const;
+  void RegisterName(HandlerId handler) const;
   // Whether a call waits while there is no connection. The link to ourselves is never far away.
   bool Waits(bool wait_for_ready) const { return wait_for_ready || is_self(); }
   // While our own node drains, it takes only the nested calls of running ones.

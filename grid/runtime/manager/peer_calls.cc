@@ -150,17 +150,17 @@ constexpr std::chrono::milliseconds kLongestTimeout{UINT32_MAX};
 
 }  // namespace
 
-void Peer::Know(const SubrouteId& subroute, const std::string& path) const {
+void Peer::RegisterName(const SubrouteId& subroute, const std::string& path) const {
   if (!Inherited() && context_.calls != nullptr) context_.calls->Know(subroute, path);
 }
 
-void Peer::Know(HandlerId handler) const {
+void Peer::RegisterName(HandlerId handler) const {
   if (!handler.name().empty() && context_.calls != nullptr) context_.calls->Know(handler);
 }
 
 void Peer::CountUnsent(HandlerId handler, const SubrouteId* subroute,
                        const absl::Status& why) const {
-  Know(handler);
+  RegisterName(handler);
   if (context_.calls != nullptr) context_.calls->CountUnsent(host_, handler, subroute, why);
 }
 
@@ -198,7 +198,7 @@ void Peer::StartRequest(HandlerId handler, const SubrouteId* subroute, PayloadRe
   const auto fail = [&](const absl::Status& why) { FailLater(home_, std::move(completion), why); };
   if (const absl::Status valid = CheckCall(handler, options.compression); !valid.ok()) [[unlikely]]
     return fail(valid);
-  Know(handler);
+  RegisterName(handler);
   // The link's queue may hold earlier calls of other threads, which an ordered call must not pass.
   Link* const here = handler.ordered() ? nullptr : LinkHere();
   const TimePoint deadline =
@@ -355,7 +355,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   const TimePoint until =
       DeadlineOf(options, context_.clock->Now(), context_.options.timeouts.request);
   if (options.timeout.count() > 0 || options.deadline != TimePoint::max()) out.deadline = until;
-  Know(handler);
+  RegisterName(handler);
 
   auto end = std::make_shared<StreamEnd>(context_.pool, home_, context_.alarms, options.compression,
                                          out.read_pieces, report);
