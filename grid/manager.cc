@@ -4,12 +4,15 @@
 #include <memory>
 #include <utility>
 
+#include "absl/container/flat_hash_set.h"
 #include "grid/base/internal/diverted_handlers.h"
-#include "grid/runtime/manager/handler_removal.h"
+#include "grid/runtime/link/link.h"
 #include "grid/runtime/manager/handshake.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
+#include "grid/runtime/scheduler/dispatcher.h"
 #include "handlers/background.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid {
 namespace {
@@ -26,6 +29,52 @@ absl::Status RegisterStreamIn(internal::ManagerCore& core, Spec spec, Function f
   if (core.Inherited()) return InheritedError();
   return internal::UnlessDiverted(core.context().handlers)
       .RegisterStream(std::move(spec), std::move(function));
+}
+
+// Runs `visit` on each loop from `index` on, and then `done`. A stop waits for both. If the manager
+// does not run, there are no links, and only `done` is called.
+void VisitLoops(const std::shared_ptr<internal::ManagerCore>& core,
+                absl::AnyInvocable<void(IoLoop&)> visit, absl::AnyInvocable<void()> done,
+                size_t index = 0) {
+  const Activity running = core->activity();
+  if (running == nullptr || index == core->context().loops->size()) return done();
+  IoLoop& loop = core->context().loops->at(index);
+  loop.Post([core, running, &loop, visit = std::move(visit), done = std::move(done)]() mutable {
+    visit(loop);
+    VisitLoops(core, std::move(visit), std::move(done), loop.index() + 1);
+  });
+}
+
+void EraseHandler(const std::shared_ptr<internal::ManagerCore>& core, const HandlerEntry& entry,
+                  absl::AnyInvocable<void()> removed) {
+  internal::ManagerContext& context = core->context();
+  const auto forget = [&context, &entry](IoLoop& loop) {
+    loop.lock().Hold();
+    if (!context.dispatchers.empty()) context.dispatchers[loop.index()]->Forget(entry);
+    if (context.calls != nullptr) context.calls->Retire(entry, *loop.calls());
+    for (const std::shared_ptr<Link>& link : context.links.All()) {
+      if (&link->loop() == &loop) link->session().Forget(entry);
+    }
+  };
+  VisitLoops(core, forget, [&context, &entry, removed = std::move(removed)]() mutable {
+    context.workers->Forget(entry);
+    context.handlers.Erase(entry);
+    if (removed != nullptr) internal::RunCallback(nullptr, removed);
+  });
+}
+
+// A link has to search all its calls, so one search serves all handlers that were removed meanwhile.
+void NotifyCallsOfUnlinked(const std::shared_ptr<internal::ManagerCore>& core) {
+  internal::ManagerContext& context = core->context();
+  auto notify = [&context, uses = context.TakeUnlinked()](IoLoop& loop) {
+    absl::flat_hash_set<const HandlerEntry*> removed;
+    for (const HandlerTable::Shared& use : uses) removed.insert(use.get());
+    for (const std::shared_ptr<Link>& link : context.links.All()) {
+      if (&link->loop() == &loop)
+        link->OnHandlersRemoved([&](const HandlerEntry* entry) { return removed.contains(entry); });
+    }
+  };
+  VisitLoops(core, std::move(notify), [] {});
 }
 
 }  // namespace
@@ -138,9 +187,29 @@ absl::Status Manager::RegisterStream(StreamSpec spec, StreamStarter function) {
   return RegisterStreamIn(*core_, std::move(spec), std::move(function));
 }
 
+// An ordinary request counts no references to its handler. So a removal unlinks the entry, and then
+// visits each I/O thread, where it gives the running calls a share in HandlerEntry::use. Streams, and
+// calls that have lost their connection, have a share anyway. Releasing the last share starts a second
+// visit, which erases the state keyed by the entry's address. That visit also runs after a starter
+// that has responded but not yet returned.
 absl::Status Manager::Unregister(HandlerId handler, std::string_view subroute,
                                  absl::AnyInvocable<void()> removed) {
-  return internal::RemoveHandler(core_, handler, subroute, std::move(removed));
+  std::shared_ptr<internal::ManagerCore> core = core_;  // `removed` may destroy the Manager
+  if (core->Inherited()) return InheritedError();
+  internal::ManagerContext& context = core->context();
+  absl::StatusOr<HandlerTable::Shared> use = context.handlers.Unlink(
+      handler.value(), subroute,
+      [core, removed = std::move(removed)](const HandlerEntry& entry) mutable {
+        EraseHandler(core, entry, std::move(removed));
+      });
+  if (!use.ok()) return use.status();
+  if (!context.AddUnlinked(*std::move(use))) return absl::OkStatus();
+  if (const Activity running = core->activity()) {
+    context.loops->at(0).Post([core, running] { NotifyCallsOfUnlinked(core); });
+  } else {
+    NotifyCallsOfUnlinked(core);
+  }
+  return absl::OkStatus();
 }
 
 std::shared_ptr<internal::ManagerCore> internal::CoreAccess::Of(const Manager& manager) {
