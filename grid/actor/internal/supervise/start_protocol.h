@@ -39,7 +39,7 @@ struct StartMessage {
   MSGPACK_DEFINE_MAP(name, parameters, resources, isolated, default_placement, supervised);
 };
 StartMessage ToMessage(const Name& name, const StartParameters& parameters,
-                       const Resources& resources);
+                       const grid::Resources& resources);
 // All but StartArguments::caller. kInvalidArgument names what is wrong.
 absl::StatusOr<StartArguments> FromMessage(StartMessage message);
 

@@ -106,7 +106,7 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
   void Confirm(size_t index);
   // Lets the events and completions that are ready share one call of Act.
   void ActSoon();
-  // Starts what is missing, and stops what is too many.
+  // Starts the missing actors, and stops the surplus ones.
   void Act();
   void ActOnEachMember();
   bool UpdateDesired();
@@ -218,7 +218,7 @@ void PatrolCore::OnEvent(Watch* from, uint64_t number, const absl::StatusOr<Watc
   (this->*watch.changed)(*event);
 }
 
-// What it has reported stays until the next snapshot.
+// The entries that the watch has reported stay until the next snapshot.
 void PatrolCore::End(Watch& watch) {
   ++watch.number;
   watch.watcher.reset();
@@ -252,7 +252,7 @@ bool PatrolCore::Contend(NameHolder::Registered registered) {
 void PatrolCore::OnRegistered(absl::StatusOr<Registration> registered) {
   if (closed_) return;
   if (!registered.ok()) {
-    // Somebody was faster; the watch says when they are gone. Anything else passes, or not: the
+    // If another member holds the name, the watch reports its release. After any other error, the
     // period's timer tries again.
     if (!HolderOf(registered.status()).has_value()) {
       Log(LogLevel::kWarning, absl::StrCat("can't become the active supervisor, will retry: ",
@@ -434,7 +434,7 @@ bool PatrolCore::AwaitsMembers() const {
 
 void PatrolCore::Act() {
   act_posted_ = false;
-  // By the clock: also where nobody has told us of the end of the lease.
+  // Check the lease by the clock, because its end may not have been reported yet.
   if (!in_term_ || !held_.known || !acting()) return;
   if (!UpdateDesired()) return;
   const TimePoint now = options_.clock->Now();

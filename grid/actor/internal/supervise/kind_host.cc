@@ -31,7 +31,7 @@ StartAnswer Rejected(StartAnswer::What what, const absl::Status& status) {
   return internal::ToAnswer(what, status, Delivery::kRejected);
 }
 
-// What `filter` says, as one of the two codes that a refusal has.
+// The result of `filter`, as one of the two codes that a refusal has.
 absl::Status Admit(const Kind::AdmissionFilter& filter, const StartArguments& arguments) {
   if (filter == nullptr) return absl::OkStatus();
   absl::Status status;
@@ -142,7 +142,7 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
   }
 
  private:
-  // Counts one more that is under way; an error when that is too many.
+  // Counts another operation in flight, or fails at the limit.
   absl::Status Enter();
   absl::Status Refusing() {
     std::lock_guard lock(mutex_);
@@ -282,7 +282,7 @@ void KindHost::Core::Stop(const StopMessage& message, Completion<StopAnswer> com
   if (!status.ok())
     return completion(internal::CarryStatus<StopAnswer>(status, Delivery::kRejected));
   const auto mode = static_cast<StopMode>(message.mode);
-  // Before any of it stops: what is resolved from now on goes elsewhere.
+  // Mark the actor before it begins to stop, so that later lookups choose another one.
   if (mode == StopMode::kAfterQueue) actors_->MarkDraining(*name, message.epoch);
 
   const auto killed = std::make_shared<std::atomic<bool>>(false);

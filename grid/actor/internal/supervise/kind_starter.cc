@@ -151,7 +151,7 @@ struct KindStarter::Starting {
   TimePoint deadline;
   Completion<absl::StatusOr<StartResult>> completion;  // null once it is over
   internal::RetryProgress attempts = {};
-  bool asked = false;                             // a member, in one of them
+  bool asked = false;                             // an attempt was sent to a member
   std::set<std::string, std::less<>> tried = {};  // members that did not take it
   absl::Status last = {};
   std::unique_ptr<LoopTimer> timer = {};  // of the pause, and of the deadline
@@ -166,9 +166,9 @@ struct KindStarter::Starting {
 
   // The path whose actors it needs to know next: first its kind, then that of Beside.
   const std::string& needs() const { return request.running ? placement.argument() : kind; }
-  // Whether the request asks for a process of its own. What the Kind says its host knows.
+  // Whether the request asks for a process of its own. The host checks the Kind's placement.
   bool isolated() const { return request.placement.has_value() && placement.isolated(); }
-  // Why it has ended early.
+  // Adds the delivery class to the error that ends the start early.
   absl::Status GivenUp(absl::Status why) const {
     return WithDelivery(std::move(why), asked ? Delivery::kMaybeExecuted : Delivery::kNotSent);
   }
@@ -281,7 +281,7 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   void OnTimer(const Operation& operation);
   void OnClaimChecked(const Operation& operation, const absl::StatusOr<Resolution>& found);
   void TimeOut(const Operation& operation);
-  // By value: what it is called with may be gone before it returns.
+  // Takes `operation` by value, because the caller's pointer may be destroyed during the call.
   void End(Operation operation, absl::StatusOr<StartResult> result);
 
   Directory& directory_;
