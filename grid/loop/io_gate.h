@@ -61,12 +61,19 @@ class IoGate : public std::enable_shared_from_this<IoGate> {
             gate->Post([cancellation] { cancellation->Cancel(absl::CancelledError("cancelled")); });
           });
     }
+    PostOrFail(std::move(completion), &StoppedError,
+               [function = std::move(function), cancellation](Completion<Result>&& kept) mutable {
+                 function(std::move(kept), *cancellation);
+               });
+  }
+  // The same by `function(completion)` and with `error()`, but leaves the cancellation slot alone.
+  template <typename Result, typename Function>
+  void PostOrFail(Completion<Result> completion, absl::Status (*error)(), Function function) {
     // Shared, so that the completion still exists if Post refuses the function.
     const auto kept = std::make_shared<Completion<Result>>(std::move(completion));
-    const bool posted = Post([function = std::move(function), kept, cancellation]() mutable {
-      function(std::move(*kept), *cancellation);
-    });
-    if (!posted && *kept) kept->Post(StoppedError());
+    const bool posted =
+        Post([function = std::move(function), kept]() mutable { function(std::move(*kept)); });
+    if (!posted && *kept) kept->Post(error());
   }
   static absl::Status StoppedError() {
     return absl::CancelledError("the node or its component was stopped");

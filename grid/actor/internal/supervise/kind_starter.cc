@@ -56,24 +56,12 @@ constexpr std::chrono::seconds kClaimCheck{1};
 constexpr std::chrono::minutes kLongestOnStart{2};
 
 absl::Status EndedError() { return absl::CancelledError("the starter has stopped"); }
+absl::Status EndedUnsentError() { return WithDelivery(EndedError(), Delivery::kNotSent); }
 
 // Whether a message may wait after this failure of a start, and ask for another start.
 bool MayPassWithTime(const absl::Status& failure) {
   return (absl::IsUnavailable(failure) || absl::IsCancelled(failure)) &&
          DeliveryOf(failure) != Delivery::kExecuted;
-}
-
-// Calls `begin(core, completion)` on the starter's thread, or fails if the starter is destroyed.
-template <typename Access, typename Result, typename Begin>
-void BeginInStarter(const Access& starter, Completion<Result> completion, Begin begin) {
-  // Shared, so that the completion still exists if the gate refuses the function.
-  const auto kept = std::make_shared<Completion<Result>>(std::move(completion));
-  const bool posted =
-      starter.gate->Post([weak = starter.core, kept, begin = std::move(begin)]() mutable {
-        if (const auto core = weak.lock()) return begin(*core, std::move(*kept));
-        (*kept)(WithDelivery(EndedError(), Delivery::kNotSent));
-      });
-  if (!posted) kept->Post(WithDelivery(EndedError(), Delivery::kNotSent));
 }
 
 // Whether actors can be started on `member`, now or once it has joined or responds again.
@@ -789,9 +777,7 @@ void KindStarter::Core::End(Operation operation, absl::StatusOr<StartResult> res
 
 void KindStarter::Core::Stop(const StopRequest& request,
                              Completion<absl::StatusOr<StopResult>> completion) {
-  if (closed_) {
-    return completion.Complete(&io(), WithDelivery(EndedError(), Delivery::kNotSent));
-  }
+  if (closed_) return completion.Complete(&io(), EndedUnsentError());
   const internal::StopMessage message{
       .name = request.name.text(),
       .epoch = request.epoch,
@@ -856,10 +842,12 @@ KindStarter::Access KindStarter::access() const { return {core_->gate(), core_};
 
 void KindStarter::StartStart(const Access& starter, StartRequest request,
                              Completion<absl::StatusOr<StartResult>> completion) {
-  BeginInStarter(starter, std::move(completion),
-                 [request = std::move(request)](Core& core, auto done) mutable {
-                   core.Begin(std::move(request), std::move(done));
-                 });
+  auto begin = [weak = starter.core, request = std::move(request)](auto done) mutable {
+    const std::shared_ptr<Core> core = weak.lock();
+    if (core == nullptr) return done(EndedUnsentError());
+    core->Begin(std::move(request), std::move(done));
+  };
+  starter.gate->PostOrFail(std::move(completion), &EndedUnsentError, std::move(begin));
 }
 
 internal::CalleeStarter KindStarter::callee_starter() const {
@@ -880,10 +868,12 @@ void KindStarter::ObserveMembers(std::function<void(const MembershipView&)> obse
 
 void KindStarter::StartStop(const Access& starter, StopRequest request,
                             Completion<absl::StatusOr<StopResult>> completion) {
-  BeginInStarter(starter, std::move(completion),
-                 [request = std::move(request)](Core& core, auto done) {
-                   core.Stop(request, std::move(done));
-                 });
+  auto begin = [weak = starter.core, request = std::move(request)](auto done) {
+    const std::shared_ptr<Core> core = weak.lock();
+    if (core == nullptr) return done(EndedUnsentError());
+    core->Stop(request, std::move(done));
+  };
+  starter.gate->PostOrFail(std::move(completion), &EndedUnsentError, std::move(begin));
 }
 
 }  // namespace grid
