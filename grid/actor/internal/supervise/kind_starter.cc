@@ -4,7 +4,6 @@
 #include <boost/asio/executor_work_guard.hpp>
 #include <random>
 #include <set>
-#include <vector>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -13,6 +12,7 @@
 #include "grid/actor/internal/send/forwarding.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/actor/internal/supervise/member_caller.h"
+#include "grid/actor/internal/supervise/start_failures.h"
 #include "grid/actor/kind_host.h"
 #include "grid/base/host_url.h"
 #include "grid/base/if_alive.h"
@@ -43,13 +43,6 @@ std::chrono::milliseconds Millis(Duration duration) {
 
 // How long a kind is still known after its last host has left.
 constexpr std::chrono::minutes kHostsRemembered{10};
-// The messages for an actor fail once its factory or OnStart has failed so often, unless this time
-// has passed between a failure and the next start.
-constexpr size_t kMaxFailedStarts = 3;
-constexpr std::chrono::minutes kFailedStartsRemembered{1};
-// The pauses between the starts of an actor that its hosts keep rejecting, as when OnStart needs an
-// actor that fits no member. They begin again once no message has asked for the longest pause.
-constexpr BackOff kRejectedStartPauses{};
 // A start for a message is extended while its member holds the name. The directory is asked this long
 // before the deadline, so that the error of a start that has just released the name still arrives.
 constexpr std::chrono::seconds kClaimCheck{1};
@@ -203,15 +196,6 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
     bool fetching = false;
     std::map<uint64_t, Operation> waiting;  // for that lookup, by number
   };
-  // These outlast one start, which may end by finding another sender's attempt that then fails too.
-  struct FailedStarts {
-    std::vector<std::string> members;
-    TimePoint until;
-  };
-  struct RejectedStarts {
-    uint32_t count = 0;
-    TimePoint next = {};  // the earliest time for another attempt
-  };
   struct PendingStop {
     std::string member;
     Completion<absl::StatusOr<StopResult>> completion;
@@ -229,8 +213,7 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   // No effect on a stop that has completed.
   void EndStop(uint64_t number, const absl::StatusOr<StopAnswer>& answer);
 
-  void RecordFailedStart(const Name& name, const std::string& member);
-  void RecordRejectedStart(const Name& name);
+  double RandomFraction() { return std::uniform_real_distribution<double>(0, 1)(random_); }
   // Pauses a start for a message, and returns true, if the actor's next attempt is not due yet.
   bool BacksOff(Starting& operation);
   void OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view);
@@ -286,8 +269,7 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   std::map<std::string, std::map<std::string, size_t>> asked_;  // by kind and member
   std::map<std::string, Neighbours> neighbours_;                // by path
   TimePoint no_claims_until_ = TimePoint::min();
-  std::map<Name, FailedStarts> failed_starts_;  // of actors that get another attempt
-  std::map<Name, RejectedStarts> rejected_starts_;
+  internal::StartFailures failures_{options_.max_under_way};
   MembershipWatcher views_;
   std::function<void(const MembershipView&)> observer_;
   // The kinds that calls start, each with the time at which its last host has left.
@@ -323,11 +305,8 @@ void KindStarter::Core::Begin(StartRequest request,
                                                              .client = std::move(client),
                                                              .for_message = for_message,
                                                              .number = ++sequence_});
-  if (const auto failed = failed_starts_.find(operation->request.name);
-      for_message && failed != failed_starts_.end()) {
-    if (failed->second.until <= clock_->Now()) failed->second.members.clear();
-    operation->tried.insert(failed->second.members.begin(), failed->second.members.end());
-  }
+  if (for_message)
+    operation->tried = failures_.MembersToAvoid(operation->request.name, clock_->Now());
   if (slot.is_connected()) {
     slot.assign([gate = gate_, cancelled = IfAlive(this, &Core::OnCancelled, operation)](
                     asio::cancellation_type) { gate->Post(cancelled); });
@@ -499,7 +478,7 @@ std::optional<TimePoint> KindStarter::Core::HostsLeft(const Name& name) const {
 
 std::optional<TimePoint> KindStarter::Core::ExpectedAfter(const Name& name,
                                                           const absl::Status& why) const {
-  if (DeliveryOf(why) == Delivery::kExecuted && !why.ok() && failed_starts_.contains(name))
+  if (DeliveryOf(why) == Delivery::kExecuted && !why.ok() && failures_.AllowsRetry(name))
     return TimePoint::max();
   if (!MayPassWithTime(why)) return std::nullopt;
   const std::shared_ptr<const MembershipView> view = members_.View();
@@ -550,27 +529,9 @@ void KindStarter::Core::StartCallee(const Name& name, std::shared_ptr<const Forw
         std::move(client), /*for_message=*/true);
 }
 
-void KindStarter::Core::RecordFailedStart(const Name& name, const std::string& member) {
-  // Evicting one entry could hit the same name each time, whose tries would then never end.
-  if (failed_starts_.size() / 2 > options_.max_under_way) failed_starts_.clear();
-  FailedStarts& failed = failed_starts_[name];
-  failed.until = clock_->Now() + kFailedStartsRemembered;
-  failed.members.push_back(member);
-  if (failed.members.size() == kMaxFailedStarts) failed_starts_.erase(name);
-}
-
-void KindStarter::Core::RecordRejectedStart(const Name& name) {
-  if (rejected_starts_.size() / 2 > options_.max_under_way) rejected_starts_.clear();
-  RejectedStarts& rejected = rejected_starts_[name];
-  const double random = std::uniform_real_distribution<double>(0, 1)(random_);
-  rejected.next = clock_->Now() + kRejectedStartPauses.Pause(++rejected.count + 1, random);
-}
-
 bool KindStarter::Core::BacksOff(Starting& operation) {
-  const auto rejected = rejected_starts_.find(operation.request.name);
-  if (!operation.for_message || rejected == rejected_starts_.end()) return false;
-  const TimePoint now = clock_->Now(), next = rejected->second.next;
-  if (next + kRejectedStartPauses.most < now) rejected_starts_.erase(rejected);
+  if (!operation.for_message) return false;
+  const TimePoint now = clock_->Now(), next = failures_.NextAttempt(operation.request.name, now);
   // A message with a short deadline still gets its first attempt.
   if (next <= now || (next >= operation.deadline && !operation.asked)) return false;
   operation.pausing = next < operation.deadline;
@@ -681,8 +642,7 @@ void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<Star
   if (status.ok()) {
     const bool already = answer->what == StartAnswer::kAlreadyRunning;
     if (!already) {
-      failed_starts_.erase(operation->request.name);
-      rejected_starts_.erase(operation->request.name);
+      failures_.OnStarted(operation->request.name);
     }
     if (const auto known = neighbours_.find(operation->kind);
         !already && known != neighbours_.end()) {
@@ -701,9 +661,9 @@ void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<Star
     return End(operation, std::move(status));
   }
   if (operation->for_message && answer.ok() && MayPassWithTime(status))
-    RecordRejectedStart(operation->request.name);
+    failures_.OnRejected(operation->request.name, clock_->Now(), RandomFraction());
   if (operation->for_message && DeliveryOf(status) == Delivery::kExecuted) {
-    RecordFailedStart(operation->request.name, member);
+    failures_.OnFailed(operation->request.name, member, clock_->Now());
   } else if (operation->extended) {
     return TimeOut(operation);  // the message asks for a new start
   }
@@ -717,9 +677,9 @@ void KindStarter::Core::OnFailed(const Operation& operation, absl::Status status
   // While no member was asked and a host of the kind is joining, only the deadline limits the
   // attempts.
   const bool waits = !operation->asked && SomebodyJoinsFor(operation->request.name);
-  const std::optional<std::chrono::milliseconds> pause = operation->attempts.Pause(
-      waits ? UINT32_MAX : policy.attempts, policy.back_off, operation->deadline - now,
-      [this] { return std::uniform_real_distribution<double>(0, 1)(random_); });
+  const std::optional<std::chrono::milliseconds> pause =
+      operation->attempts.Pause(waits ? UINT32_MAX : policy.attempts, policy.back_off,
+                                operation->deadline - now, [this] { return RandomFraction(); });
   if (!policy.Retries(DeliveryOf(status)) || !pause.has_value()) {
     ++totals_[&KindStarterStats::failed];
     return End(operation, std::move(status));
