@@ -12,6 +12,7 @@
 #include "grid/actor/internal/send/forwarding.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/actor/internal/supervise/member_caller.h"
+#include "grid/actor/internal/supervise/neighbour_counts.h"
 #include "grid/actor/internal/supervise/start_failures.h"
 #include "grid/actor/kind_host.h"
 #include "grid/base/host_url.h"
@@ -186,16 +187,6 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   void Close();
 
  private:
-  // The actors under one path, by the last lookup and this starter's starts since then.
-  struct Neighbours {
-    std::map<std::string, size_t> members;  // with their numbers of actors
-    TimePoint until = TimePoint::min();     // for Beside, and once the view has changed
-    TimePoint counts_until = TimePoint::min();
-    uint64_t view = 0;       // its number at the lookup
-    size_t starts_left = 0;  // before the counts are fetched again
-    bool fetching = false;
-    std::map<uint64_t, Operation> waiting;  // for that lookup, by number
-  };
   struct PendingStop {
     std::string member;
     Completion<absl::StatusOr<StopResult>> completion;
@@ -241,8 +232,6 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   // These have no effect on an operation that is over.
   void OnCancelled(const Operation& operation);
   void Attempt(const Operation& operation);
-  // The member that was asked has answered, or is waited for no longer.
-  void Unask(Starting& operation);
   // Whether a member that could have it is still joining.
   bool SomebodyJoinsFor(const Name& name) const;
   absl::StatusOr<std::string> Pick(Starting& operation);
@@ -264,10 +253,9 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   std::mt19937_64 random_;
   uint64_t turn_ = 0;
   uint64_t sequence_ = 0;  // numbers starts, stops and lookups in the order in which they begin
-  std::map<uint64_t, Operation> operations_;                    // by number
-  std::map<uint64_t, PendingStop> stops_;                       // by number
-  std::map<std::string, std::map<std::string, size_t>> asked_;  // by kind and member
-  std::map<std::string, Neighbours> neighbours_;                // by path
+  std::map<uint64_t, Operation> operations_;  // by number
+  std::map<uint64_t, PendingStop> stops_;     // by number
+  internal::NeighbourCounts<Operation> neighbours_;
   TimePoint no_claims_until_ = TimePoint::min();
   internal::StartFailures failures_{options_.max_under_way};
   MembershipWatcher views_;
@@ -330,18 +318,12 @@ void KindStarter::Core::FindNeighbours(const Operation& operation) {
   if (counted && operation->placement.mode() != Placement::Mode::kBeside) return Attempt(operation);
   const std::string& path = operation->needs();
   const TimePoint now = clock_->Now();
-  Neighbours& known = neighbours_[path];
-  const bool lasts = !counted && known.view == members_.View()->number;
-  if (now < (lasts ? known.counts_until : known.until) && (counted || known.starts_left > 0)) {
-    return UseNeighbours(operation, known.members);
-  }
+  const auto* const known = counted ? neighbours_.ForBeside(path, now)
+                                    : neighbours_.ForSpread(path, members_.View()->number, now);
+  if (known != nullptr) return UseNeighbours(operation, *known);
   operation->pausing = false;
   operation->timer->Set(operation->deadline);
-  known.waiting.emplace(operation->number, operation);
-  if (std::exchange(known.fetching, true)) return;
-  std::erase_if(neighbours_, [now](const auto& other) {
-    return !other.second.fetching && other.second.counts_until <= now;
-  });
+  if (!neighbours_.Await(path, operation->number, operation, now)) return;
   directory_.Resolve(
       Selector::Under(*Path::Parse(path)), Millis(operation->deadline - now),
       BindTo(io(), IfAlive(this, &Core::OnNeighbours, path, ++sequence_, operation->deadline)));
@@ -349,13 +331,8 @@ void KindStarter::Core::FindNeighbours(const Operation& operation) {
 
 void KindStarter::Core::OnNeighbours(const std::string& path, uint64_t number, TimePoint deadline,
                                      const absl::StatusOr<Resolution>& found) {
-  // A long list serves starts and time in proportion to its length, so its cost per start is
-  // constant. The limit on starts keeps several starters from overfilling the same member.
-  constexpr size_t kLongList = 100, kEntriesPerStart = 8;
-  constexpr std::chrono::milliseconds kKept{1000};
   if (closed_) return;
-  Neighbours& known = neighbours_[path];
-  const auto waiting = std::exchange(known, Neighbours()).waiting;
+  const auto waiting = neighbours_.OnLookup(path, found, members_.View()->number, clock_->Now());
   if (!found.ok()) {
     // The newest start goes first, so that the next lookup gets a late deadline.
     for (auto at = waiting.rbegin(); at != waiting.rend(); ++at) {
@@ -367,14 +344,7 @@ void KindStarter::Core::OnNeighbours(const std::string& path, uint64_t number, T
     }
     return;
   }
-  for (const Entry& entry : found->entries) ++known.members[entry.member];
-  if (const size_t size = found->entries.size(); found->complete && size >= kLongList) {
-    known.until = clock_->Now() + kKept;
-    known.counts_until = known.until + std::chrono::milliseconds(size);
-    known.view = members_.View()->number;
-    known.starts_left = size / kEntriesPerStart;
-  }
-  const auto members = known.members;  // another lookup may erase `known`
+  const auto members = neighbours_.LastKnown(path);
   for (const auto& [begun, operation] : waiting) {
     if (!operation->completion) continue;
     // Beside may need an actor that has started after this lookup began.
@@ -497,9 +467,8 @@ std::optional<TimePoint> KindStarter::Core::ExpectedAfter(const Name& name,
   const bool constrained = placement.mode() != Placement::Mode::kLeast &&
                            (kind == nullptr || view->Find(members_.self()) != nullptr);
   PlacementQuery query{.name = name};
-  if (const auto known = neighbours_.find(placement.argument()); known != neighbours_.end()) {
-    for (const auto& [member, count] : known->second.members) query.beside.insert(member);
-  }
+  for (const auto& [member, count] : neighbours_.LastKnown(placement.argument()))
+    query.beside.insert(member);
   const bool fits = !constrained || Place(placement, *view, query).ok();
   return fits ? std::optional(TimePoint::max()) : std::nullopt;
 }
@@ -548,10 +517,7 @@ absl::StatusOr<std::string> KindStarter::Core::Pick(Starting& operation) {
       .turn = turn_++,
       .random = random_(),
       .beside = operation.beside};
-  // Those that are being started count as well, so that many starts at once spread out.
-  if (const auto asked = asked_.find(operation.kind); asked != asked_.end()) {
-    for (const auto& [member, count] : asked->second) query.running[member] += count;
-  }
+  neighbours_.AddAsked(operation.kind, query.running);
   if (operation.placement.mode() == Placement::Mode::kLeast) {
     query.metric = members_.Metric(operation.placement.argument());
   }
@@ -581,7 +547,7 @@ void KindStarter::Core::Attempt(const Operation& operation) {
   if (!member.ok()) return OnFailed(operation, member.status());
   operation->at = *member;
   operation->asked = true;
-  ++asked_[operation->kind][*member];
+  neighbours_.OnAsked(operation->kind, *member);
   internal::StartMessage message = internal::ToMessage(
       operation->request.name, operation->request.parameters, operation->request.resources);
   message.isolated = operation->isolated();
@@ -600,14 +566,6 @@ void KindStarter::Core::Attempt(const Operation& operation) {
       ThroughGate<absl::StatusOr<StartAnswer>>(IfAlive(this, &Core::OnAnswer, operation)));
 }
 
-void KindStarter::Core::Unask(Starting& operation) {
-  const std::string member = std::exchange(operation.at, {});
-  if (member.empty()) return;
-  auto& asked = asked_[operation.kind];
-  if (--asked[member] == 0) asked.erase(member);
-  if (asked.empty()) asked_.erase(operation.kind);
-}
-
 bool KindStarter::Core::SomebodyJoinsFor(const Name& name) const {
   const std::shared_ptr<const MembershipView> view = members_.View();
   return std::any_of(view->members.begin(), view->members.end(), [&name](const Member& member) {
@@ -617,8 +575,8 @@ bool KindStarter::Core::SomebodyJoinsFor(const Name& name) const {
 
 void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<StartAnswer> answer) {
   if (!operation->completion) return;
-  const std::string member = operation->at;
-  Unask(*operation);
+  const std::string member = std::exchange(operation->at, {});
+  neighbours_.OnAttemptEnded(operation->kind, member);
   if (answer.ok() && !answer->placement.empty() && operation->placement == Placement::Spread()) {
     // The kind's placement did not fit into the attributes of its hosts.
     operation->placement = Placement::Parse(answer->placement).value_or(Placement::Spread());
@@ -643,11 +601,7 @@ void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<Star
     const bool already = answer->what == StartAnswer::kAlreadyRunning;
     if (!already) {
       failures_.OnStarted(operation->request.name);
-    }
-    if (const auto known = neighbours_.find(operation->kind);
-        !already && known != neighbours_.end()) {
-      ++known->second.members[member];
-      if (known->second.starts_left > 0) --known->second.starts_left;
+      neighbours_.OnStarted(operation->kind, member);
     }
     ++(already ? totals_[&KindStarterStats::already_running] : totals_[&KindStarterStats::started]);
     return End(operation, StartResult{.already_running = already,
@@ -726,10 +680,8 @@ void KindStarter::Core::End(Operation operation, absl::StatusOr<StartResult> res
   if (!operation->completion) return;
   auto completion = std::move(operation->completion);
   operation->timer.reset();
-  Unask(*operation);
-  if (const auto known = neighbours_.find(operation->needs()); known != neighbours_.end()) {
-    known->second.waiting.erase(operation->number);
-  }
+  neighbours_.OnAttemptEnded(operation->kind, std::exchange(operation->at, {}));
+  neighbours_.Withdraw(operation->needs(), operation->number);
   operations_.erase(operation->number);
   totals_[&KindStarterStats::under_way] = operations_.size();
   completion.Complete(&io(), std::move(result));
