@@ -5,7 +5,6 @@
 #include <random>
 #include <set>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_metrics.h"
 #include "grid/actor/internal/send/encoded_message.h"
@@ -42,8 +41,6 @@ std::chrono::milliseconds Millis(Duration duration) {
                   std::chrono::ceil<std::chrono::milliseconds>(duration));
 }
 
-// How long a kind is still known after its last host has left.
-constexpr std::chrono::minutes kHostsRemembered{10};
 // A start for a message is extended while its member holds the name. The directory is asked this long
 // before the deadline, so that the error of a start that has just released the name still arrives.
 constexpr std::chrono::seconds kClaimCheck{1};
@@ -56,12 +53,6 @@ absl::Status EndedUnsentError() { return WithDelivery(EndedError(), Delivery::kN
 bool MayPassWithTime(const absl::Status& failure) {
   return (absl::IsUnavailable(failure) || absl::IsCancelled(failure)) &&
          DeliveryOf(failure) != Delivery::kExecuted;
-}
-
-// Whether actors can be started on `member`, now or once it has joined or responds again.
-bool TakesStarts(const Member& member) {
-  return member.state != MemberState::kDown && member.state != MemberState::kLeaving &&
-         member.Attribute(Member::kDraining) != "true";
 }
 
 // Asks over grid; our own process without a connection.
@@ -208,20 +199,6 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   // Pauses a start for a message, and returns true, if the actor's next attempt is not due yet.
   bool BacksOff(Starting& operation);
   void OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view);
-  // The Kind of `name`, if this process has it.
-  const Kind* OwnKind(const Name& name) const {
-    return options_.host != nullptr ? options_.host->kinds().Find(name) : nullptr;
-  }
-  // That of its Kind, here or on its hosts.
-  Placement PlacementFor(const Name& name) const;
-  // False while a node that joins in the background waits for its first view of the others.
-  bool KnowsMembers() const;
-  // Whether a call starts it, as the members say.
-  bool IsStartedByCalls(const Name& name) const;
-  // Whether a supervisor keeps it running, as far as this process knows.
-  bool IsKeptRunning(const Name& name) const;
-  // When the last member that hosted its kind has left; nothing if that has not happened.
-  std::optional<TimePoint> HostsLeft(const Name& name) const;
   // CalleeStart::expected_from, after a start has failed with `why`.
   std::optional<TimePoint> ExpectedAfter(const Name& name, const absl::Status& why) const;
 
@@ -232,8 +209,6 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   // These have no effect on an operation that is over.
   void OnCancelled(const Operation& operation);
   void Attempt(const Operation& operation);
-  // Whether a member that could have it is still joining.
-  bool SomebodyJoinsFor(const Name& name) const;
   absl::StatusOr<std::string> Pick(Starting& operation);
   void OnAnswer(const Operation& operation, absl::StatusOr<StartAnswer> answer);
   // Tries again after a pause, or gives up.
@@ -260,8 +235,7 @@ class KindStarter::Core final : public std::enable_shared_from_this<Core> {
   internal::StartFailures failures_{options_.max_under_way};
   MembershipWatcher views_;
   std::function<void(const MembershipView&)> observer_;
-  // The kinds that calls start, each with the time at which its last host has left.
-  std::map<std::string, std::optional<TimePoint>, std::less<>> hosts_left_;
+  internal::KindHosts hosts_{members_, options_.registered, options_.host};
   bool closed_ = false;
   internal::Totals<KindStarterStats> totals_;
 };
@@ -281,7 +255,7 @@ void KindStarter::Core::Begin(StartRequest request,
   if (!refused.ok()) {
     return completion.Complete(&io(), WithDelivery(std::move(refused), Delivery::kNotSent));
   }
-  Placement placement = request.placement ? *request.placement : PlacementFor(request.name);
+  Placement placement = request.placement ? *request.placement : hosts_.PlacementFor(request.name);
   const TimePoint deadline = clock_->Now() + request.policy.deadline;
   const Path kind_path = KindPathOf(*members_.View(), request.name);
   auto slot = completion.cancellation_slot();
@@ -368,51 +342,6 @@ void KindStarter::Core::OnCancelled(const Operation& operation) {
   End(operation, operation->GivenUp(absl::CancelledError("cancelled")));
 }
 
-Placement KindStarter::Core::PlacementFor(const Name& name) const {
-  if (const Kind* const kind = OwnKind(name)) return kind->placement;
-  const std::shared_ptr<const MembershipView> view = members_.View();
-  return internal::PlacementOf(*view, KindPathOf(*view, name));
-}
-
-bool KindStarter::Core::KnowsMembers() const {
-  const std::shared_ptr<const MembershipView> view = members_.View();
-  if (view->number == 0) return false;
-  const size_t own = view->Find(members_.self()) != nullptr ? 1 : 0;
-  if (view->members.size() > own || options_.registered == nullptr) return true;
-  // Gossip without a reachable seed begins with an empty view, before the directory has responded.
-  const std::shared_ptr<const MembershipView> listed = options_.registered->View();
-  return listed->number != 0 && std::ranges::none_of(listed->members, [&](const Member& member) {
-           return TakesStarts(member) && view->Find(member.name) == nullptr;
-         });
-}
-
-bool KindStarter::Core::IsStartedByCalls(const Name& name) const {
-  if (const Kind* const kind = OwnKind(name)) return kind->activation.on_call();
-  // Its last host may have left so recently that it can be expected back.
-  if (HostsLeft(name).has_value()) return true;
-  const std::shared_ptr<const MembershipView> view = members_.View();
-  return internal::IsStartedByCalls(*view, KindPathOf(*view, name));
-}
-
-bool KindStarter::Core::IsKeptRunning(const Name& name) const {
-  const Kind* const kind = OwnKind(name);
-  const std::shared_ptr<const MembershipView> view = members_.View();
-  const Path path = kind != nullptr ? kind->path : KindPathOf(*view, name);
-  if (name.text().size() <= path.text().size()) return false;
-  const std::string key = name.text().substr(path.text().size() + 1);
-  size_t index = 0;
-  if (!absl::SimpleAtoi(key, &index) || absl::StrCat(index) != key) return false;
-  // Only a host can compute the count.
-  if (kind == nullptr) return internal::IsSupervised(*view, path);
-  if (kind->activation.each_member()) return index < view->members.size();
-  if (kind->activation.count() == nullptr) return false;
-  try {
-    return index < kind->activation.count()(*view);
-  } catch (...) {
-    return false;  // the supervisor logs it
-  }
-}
-
 void KindStarter::Core::Observe(std::function<void(const MembershipView&)> observer) {
   observer_ = std::move(observer);
   absl::StatusOr<MembershipWatcher> views = closed_ ? EndedError() : members_.Watch();
@@ -424,26 +353,8 @@ void KindStarter::Core::Observe(std::function<void(const MembershipView&)> obser
 void KindStarter::Core::OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& view) {
   if (!view.ok() || closed_) return;
   observer_(**view);
-  std::set<std::string_view> hosted;
-  for (const Member& member : (*view)->members) {
-    if (!TakesStarts(member)) continue;
-    for (const std::string_view kind : member.KindsStartedByCalls()) hosted.insert(kind);
-  }
-  for (auto& [kind, left] : hosts_left_) left = left.value_or(clock_->Now());
-  for (const std::string_view kind : hosted) hosts_left_[std::string(kind)].reset();
-  std::erase_if(hosts_left_, [&](const auto& kind) {
-    return kind.second.has_value() && *kind.second + kHostsRemembered < clock_->Now();
-  });
+  hosts_.OnView(**view, clock_->Now());
   views_.Next(BindTo(io(), IfAlive(this, &Core::OnView)));
-}
-
-std::optional<TimePoint> KindStarter::Core::HostsLeft(const Name& name) const {
-  std::string_view path = name.text();
-  for (size_t slash = path.rfind('/'); slash != std::string_view::npos; slash = path.rfind('/')) {
-    path = path.substr(0, slash);
-    if (const auto found = hosts_left_.find(path); found != hosts_left_.end()) return found->second;
-  }
-  return std::nullopt;
 }
 
 std::optional<TimePoint> KindStarter::Core::ExpectedAfter(const Name& name,
@@ -451,35 +362,19 @@ std::optional<TimePoint> KindStarter::Core::ExpectedAfter(const Name& name,
   if (DeliveryOf(why) == Delivery::kExecuted && !why.ok() && failures_.AllowsRetry(name))
     return TimePoint::max();
   if (!MayPassWithTime(why)) return std::nullopt;
-  const std::shared_ptr<const MembershipView> view = members_.View();
-  const Kind* const kind = OwnKind(name);
-  // Our own member may be missing from the first views.
-  bool hosted = kind != nullptr && view->Find(members_.self()) == nullptr;
-  for (const Member& member : view->members) {
-    if (!TakesStarts(member) || HostedKind(member, name).empty()) continue;
-    if (member.state != MemberState::kUp) return TimePoint::max();
-    hosted = true;
-  }
-  // The watch may not have reported this view yet.
-  if (!hosted) return HostsLeft(name).value_or(clock_->Now());
-  // Waiting does not help a placement that fits none of the hosts.
-  const Placement placement = PlacementFor(name);
-  const bool constrained = placement.mode() != Placement::Mode::kLeast &&
-                           (kind == nullptr || view->Find(members_.self()) != nullptr);
-  PlacementQuery query{.name = name};
-  for (const auto& [member, count] : neighbours_.LastKnown(placement.argument()))
-    query.beside.insert(member);
-  const bool fits = !constrained || Place(placement, *view, query).ok();
-  return fits ? std::optional(TimePoint::max()) : std::nullopt;
+  const Placement placement = hosts_.PlacementFor(name);
+  return hosts_.ExpectedFrom(name, placement, neighbours_.LastKnown(placement.argument()),
+                             clock_->Now());
 }
 
 void KindStarter::Core::StartCallee(const Name& name, std::shared_ptr<const ForwardedClient> client,
                                     std::chrono::milliseconds limit,
                                     internal::CalleeStarted started) {
   if (closed_) return started({});
-  if (OwnKind(name) == nullptr && !KnowsMembers()) return started({.members_unknown = true});
-  if (IsKeptRunning(name)) return started({.expected_from = clock_->Now()});
-  if (!IsStartedByCalls(name)) return started({});
+  if (hosts_.OwnKind(name) == nullptr && !hosts_.KnowsMembers())
+    return started({.members_unknown = true});
+  if (hosts_.IsKeptRunning(name)) return started({.expected_from = clock_->Now()});
+  if (!hosts_.IsStartedByCalls(name)) return started({});
   StartRequest request{.name = name};
   request.policy.deadline = limit;
   // Without asking the directory for all actors of the kind: their names' hashes spread them.
@@ -554,7 +449,7 @@ void KindStarter::Core::Attempt(const Operation& operation) {
   message.supervised = operation->request.supervised;
   message.client = operation->client;
   message.default_placement = !operation->request.placement.has_value() &&
-                              OwnKind(operation->request.name) == nullptr &&
+                              hosts_.OwnKind(operation->request.name) == nullptr &&
                               operation->placement == Placement::Spread();
   Duration timeout = operation->deadline - clock_->Now();
   if (operation->for_message && timeout > kClaimCheck) {
@@ -564,13 +459,6 @@ void KindStarter::Core::Attempt(const Operation& operation) {
   caller_->Start(
       *member, message, Millis(timeout),
       ThroughGate<absl::StatusOr<StartAnswer>>(IfAlive(this, &Core::OnAnswer, operation)));
-}
-
-bool KindStarter::Core::SomebodyJoinsFor(const Name& name) const {
-  const std::shared_ptr<const MembershipView> view = members_.View();
-  return std::any_of(view->members.begin(), view->members.end(), [&name](const Member& member) {
-    return member.state == MemberState::kJoining && !HostedKind(member, name).empty();
-  });
 }
 
 void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<StartAnswer> answer) {
@@ -630,7 +518,7 @@ void KindStarter::Core::OnFailed(const Operation& operation, absl::Status status
   const TimePoint now = clock_->Now();
   // While no member was asked and a host of the kind is joining, only the deadline limits the
   // attempts.
-  const bool waits = !operation->asked && SomebodyJoinsFor(operation->request.name);
+  const bool waits = !operation->asked && hosts_.HasJoiningHost(operation->request.name);
   const std::optional<std::chrono::milliseconds> pause =
       operation->attempts.Pause(waits ? UINT32_MAX : policy.attempts, policy.back_off,
                                 operation->deadline - now, [this] { return RandomFraction(); });
