@@ -98,7 +98,7 @@ bool Peer::IsInDemand() const {
 void Peer::OnAttempt() {
   std::lock_guard lock(mutex_);
   demanded_ = false;
-  if (state_ != ConnectionState::kShutdown && Current() == nullptr)
+  if (state_ != ConnectionState::kShutdown && links_.Current() == nullptr)
     state_ = ConnectionState::kConnecting;
 }
 
@@ -110,7 +110,7 @@ void Peer::OnAttemptFailed(const absl::Status& why, bool extra) {
   bool logs;
   {
     std::lock_guard lock(mutex_);
-    if (state_ == ConnectionState::kShutdown || Current() != nullptr) return;
+    if (state_ == ConnectionState::kShutdown || links_.Current() != nullptr) return;
     state_ = ConnectionState::kConnectionError;
     last_error_ = cause;
     same_name_ = why.GetPayload(kSameNamePayload).has_value();
@@ -157,7 +157,7 @@ void Peer::OnNotDialed() {
                    context_.written_local, " as a peer and can reach it");
   {
     std::lock_guard lock(mutex_);
-    if (state_ == ConnectionState::kShutdown || link_ != nullptr) return;
+    if (state_ == ConnectionState::kShutdown || links_.own() != nullptr) return;
     last_error_ = cause;
     if (!failures_.Due(cause, now)) return;
   }
@@ -167,8 +167,8 @@ void Peer::OnNotDialed() {
 // A reverse dial replaces only a connection that its dialer has lost: the one that it names, or an
 // earlier reverse dial, whose response may never have arrived.
 bool Peer::YieldsToLink(const InstanceId& instance, const Origin& origin) const {
-  return origin.reverse && link_ != nullptr && last_instance_ == instance && !origin_.reverse &&
-         origin_.number != origin.lost;
+  return origin.reverse && links_.own() != nullptr && last_instance_ == instance &&
+         !origin_.reverse && origin_.number != origin.lost;
 }
 
 bool Peer::Crosses(const InstanceId& instance, const Origin& reverse) const {
@@ -178,7 +178,7 @@ bool Peer::Crosses(const InstanceId& instance, const Origin& reverse) const {
 
 std::string Peer::DialedAs(const InstanceId& instance) const {
   std::lock_guard lock(mutex_);
-  return link_ != nullptr && last_instance_ == instance ? origin_.dialed : "";
+  return links_.own() != nullptr && last_instance_ == instance ? origin_.dialed : "";
 }
 
 bool Peer::Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
@@ -192,8 +192,8 @@ bool Peer::Report(PeerEvent::Kind kind, const Link& link, const absl::Status& wh
 
 std::optional<std::string> Peer::DisplacedBy(const InstanceId& instance) const {
   std::lock_guard lock(mutex_);
-  if (link_ == nullptr || displaced_ != instance) return std::nullopt;
-  return link_->caller().address;
+  if (links_.own() == nullptr || displaced_ != instance) return std::nullopt;
+  return links_.own()->caller().address;
 }
 
 void Peer::Establish(Established established) {
@@ -212,10 +212,10 @@ void Peer::Establish(Established established) {
       return loop.Post([dropped = std::move(established)] {});
     }
     // A client retires its link to another process instead of closing it.
-    if (!context_.options.client || last_instance_ == established.instance) old = link_;
+    if (!context_.options.client || last_instance_ == established.instance) old = links_.own();
     if (old != nullptr && last_instance_ != established.instance) displaced_ = last_instance_;
     // The ordered calls of an earlier link must not start after ours, even if another Peer had it.
-    if (link_ == nullptr && retired_.empty() && owns_name() && !ended())
+    if (links_.own() == nullptr && links_.retired().empty() && owns_name() && !ended())
       old = context_.links.Find(host_);
   }
   if (old == nullptr) return Install(std::move(established));
@@ -288,18 +288,16 @@ void Peer::Install(Established established) {
       return;
     }
     const bool moves = options.client && Retire(established.activity);
-    if (link_ == nullptr) {
+    if (links_.own() == nullptr) {
       link = std::make_shared<Link>(config, context_, loop, std::move(caller),
                                     std::move(established.transport), shared_from_this(),
                                     std::move(established.activity));
       context_.links.Add(config.key, link);
-      link_ = link;
+      links_.Adopt(link, std::move(established.serving), std::move(established.proof));
       std::exchange(lost_lines_, {}).PassTo(*link);
       if (established.place != nullptr) place_ = std::move(established.place);
       if (place_ == nullptr) place_ = core_->placement()->Take(LoopPlacement::kMayDial);
       if (!is_self()) place_->Set(loop.index(), LoopPlacement::kConnection);
-      serving_ = std::move(established.serving);
-      proof_ = std::move(established.proof);
       origin_ = std::move(established.origin);
       has_identity_ = origin_.number != 0;
       if (kind_ == Kind::kMember && origin_.remote == host_) name_confirmed_ = true;
@@ -344,8 +342,7 @@ void Peer::Install(Established established) {
 }
 
 void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) {
-  std::shared_ptr<Link> keep;  // not destroyed under the lock
-  Activity serving;
+  PeerLinks::Owned lost;  // not destroyed under the lock
   if (Link*& local = local_[link.loop().index()]; local == &link) local = nullptr;
   if (OnRetiredLinkDown(link, why, cause)) return;
   const bool replaced_by_peer = cause == kClosePeerReplaced;
@@ -353,18 +350,14 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   bool orderly = false;
   const TimePoint now = context_.clock->Now();
   Duration lasted;
-  Aliases aliases;
   {
     std::lock_guard lock(mutex_);
-    if (link_.get() != &link) return;
+    if (links_.own().get() != &link) return;
     lasted = now - connected_at_;
     lost_at_ = now;
-    aliases.swap(aliases_);
     if (context_.options.client) lost_lines_ = LostLines::Of(link);
     link_loop_.store(nullptr, std::memory_order_release);
-    keep = std::move(link_);
-    link_ = nullptr;
-    serving = std::move(serving_);
+    lost = links_.Remove(&link);
     orderly = link.peer_drain() == DrainScope::kAll || state_ == ConnectionState::kShutdown;
     AddCounters(link.counters(), &totals_);
     Count(replaced_by_peer ? kClosePeerClosed : cause);
@@ -387,13 +380,13 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
                             warns && is_client() ? link.caller().Describe() : host_, ": ",
                             std::string(why.message())));
   Report(PeerEvent::Kind::kDisconnected, link, why, link.activity());
-  ReportDownTo(aliases, link, why);
+  ReportDownTo(lost.aliases, link, why);
   if (is_client()) {
     core_->OnClientGone(*this);
     Shutdown(why, link.activity());
   }
   if (unlisted() && cause != kCloseReplaced) core_->OnUnlistedGone(*this);
-  serving.reset();
+  lost.serving.reset();
   if (!redial) return;
   // The fallback for releases up to 0.5.0, which do not send CloseCode::kReplaced.
   const bool replaced_by_old_release = absl::StrContains(why.message(), Piece(kReplaced));
@@ -408,8 +401,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
 std::vector<std::shared_ptr<Link>> Peer::Links() const {
   std::vector<std::shared_ptr<Link>> links;
   std::lock_guard lock(mutex_);
-  for (const RetiredLink& retired : retired_) links.push_back(retired.link);
-  if (link_ != nullptr) links.push_back(link_);
+  links_.ForEach([&](const PeerLinks::Owned& owned) { links.push_back(owned.link); });
   return links;
 }
 
@@ -425,7 +417,7 @@ void Peer::HoldUntilIdle(const Activity& serving) {
     Link* const link = self->LinkHere();
     if (link == nullptr) return;
     std::unique_lock lock(self->mutex_);
-    self->serving_ = serving;
+    self->links_.ExchangeServing(link, serving);
     lock.unlock();
     link->AwaitDrained();
   });
@@ -434,17 +426,14 @@ void Peer::HoldUntilIdle(const Activity& serving) {
 void Peer::OnLinkDrained(Link& link) {
   Activity serving;  // not given up under the lock
   std::lock_guard lock(mutex_);
-  if (link_.get() == &link) serving = std::move(serving_);
-  for (RetiredLink& retired : retired_) {
-    if (retired.link.get() == &link) serving = std::move(retired.serving);
-  }
+  serving = links_.ExchangeServing(&link, nullptr);
 }
 
 void Peer::OnPeerDraining(Link& link, bool known) {
   std::unique_lock lock(mutex_);
-  if (link_.get() != &link) return;
+  if (links_.own().get() != &link) return;
   link_loop_.store(nullptr, std::memory_order_release);
-  const Aliases aliases = aliases_;
+  const PeerLinks::Aliases aliases = links_.aliases();
   lock.unlock();
   if (!known)
     context_.Log(guest() ? LogLevel::kDebug : LogLevel::kInfo, absl::StrCat(host_, kPeerDrains));
@@ -474,7 +463,7 @@ void Peer::End(const absl::Status& why, Activity activity, std::string_view caus
   std::shared_ptr<Link> shared;
   {
     std::lock_guard lock(mutex_);
-    shared = std::move(shared_link_);
+    shared = links_.Unshare();
     state_ = ConnectionState::kShutdown;
     ended_.store(true, std::memory_order_release);
     shutdown_why_ = why;
@@ -512,7 +501,7 @@ bool Peer::Disconnect(uint64_t connection) {
 std::shared_ptr<const Caller> Peer::Remote() const {
   if (!Inherited()) {
     std::lock_guard lock(mutex_);
-    if (const std::shared_ptr<Link>& link = Current()) return {link, &link->caller()};
+    if (const std::shared_ptr<Link>& link = links_.Current()) return {link, &link->caller()};
   }
   return std::make_shared<const Caller>(Caller{.host = host_});
 }
@@ -532,7 +521,7 @@ bool Peer::TakesCalls() const {
 
 bool Peer::IsStalled() const {
   std::lock_guard lock(mutex_);
-  return link_ != nullptr && link_->stalled();
+  return links_.own() != nullptr && links_.own()->stalled();
 }
 
 absl::Status Peer::dial_error() const {
@@ -548,15 +537,12 @@ ConnectionStats Peer::Stats() const {
   stats.state = state_;
   stats.error = last_error_;
   stats.same_name = same_name_ ? 1 : 0;
-  for (const RetiredLink& retired : retired_) {
-    AddCounters(retired.link->counters(), &stats);
-    AddGauges(retired.link->counters(), context_.clock->Now(), &stats);
-  }
-  stats.peer_draining = 0;  // it describes the link that takes new calls
-  if (link_ != nullptr) {
-    AddCounters(link_->counters(), &stats);
-    AddGauges(link_->counters(), context_.clock->Now(), &stats);
-  }
+  links_.ForEach([&](const PeerLinks::Owned& owned) {
+    AddCounters(owned.link->counters(), &stats);
+    AddGauges(owned.link->counters(), context_.clock->Now(), &stats);
+  });
+  // Leave out the retired links, because this gauge describes the link that takes new calls.
+  stats.peer_draining = links_.own() != nullptr ? links_.own()->counters().peer_draining.Get() : 0;
   return stats;
 }
 

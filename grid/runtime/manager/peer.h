@@ -49,6 +49,7 @@
 #include "grid/runtime/link/manager_context.h"
 #include "grid/runtime/manager/last_calls.h"
 #include "grid/runtime/manager/loop_placement.h"
+#include "grid/runtime/manager/peer_links.h"
 #include "grid/runtime/manager/waiting_calls.h"
 #include "grid/stats.h"
 #include "grid/transport/transport.h"
@@ -312,14 +313,6 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
 
  private:
   using Waiter = WaitingCall;
-  using Aliases = std::vector<std::weak_ptr<Peer>>;
-  // A link to a draining server that has a successor, with the fields that it had in the Peer.
-  struct RetiredLink {
-    std::shared_ptr<Link> link;
-    Activity serving;
-    Proof proof;
-    Aliases aliases;
-  };
   // Session::UnfinishedLines of a lost link. They still hold up a move if its process is reached again.
   struct LostLines {
     // Both run on the link's loop.
@@ -333,10 +326,6 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) override;
   void OnLinkDrained(Link& link) override;
   void OnPeerDraining(Link& link, bool known) override;
-  // The link that takes new calls: our own, or a shared one. May be null.
-  const std::shared_ptr<Link>& Current() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    return link_ != nullptr ? link_ : shared_link_;
-  }
   DrainScope PeerDrain() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Whether the server drains, and this client may look for another one.
   bool MayMove() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -356,7 +345,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   std::shared_ptr<Link> Lend(Peer& alias, const std::optional<InstanceId>& instance,
                              bool also_draining);
   // Tells the names that shared `link` that it has ended, so that each dials for itself.
-  static void ReportDownTo(const Aliases& aliases, Link& link, const absl::Status& why);
+  static void ReportDownTo(const PeerLinks::Aliases& aliases, Link& link, const absl::Status& why);
   // Returns the result of PeerEvents::Report.
   bool Report(PeerEvent::Kind kind, const Link& link, const absl::Status& why,
               const Activity& activity) const;
@@ -419,7 +408,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   const std::string host_;
   const Kind kind_;
   const bool dials_;
-  // On the loop of link_, or else on the home loop. Null for a client without a link, and at the end.
+  // On the loop of the own link, or else on the home loop. Null for a client without a link,
+  // and at the end.
   std::shared_ptr<LoopPlacement::Place> place_ ABSL_GUARDED_BY(mutex_);
   const LoopRef home_;  // where dialling and waiting are timed
   Guest guest_;
@@ -446,19 +436,14 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
 
   mutable std::mutex mutex_;
   ConnectionState state_ ABSL_GUARDED_BY(mutex_) = ConnectionState::kUnconnected;
-  std::shared_ptr<Link> link_ ABSL_GUARDED_BY(mutex_);
-  Origin origin_ ABSL_GUARDED_BY(mutex_);                         // of link_, or of the last one
-  TimePoint connected_at_ ABSL_GUARDED_BY(mutex_);                // of link_
+  PeerLinks links_ ABSL_GUARDED_BY(mutex_);
+  Origin origin_ ABSL_GUARDED_BY(mutex_);           // of the own link, or of the last one
+  TimePoint connected_at_ ABSL_GUARDED_BY(mutex_);  // of the own link
   TimePoint lost_at_ ABSL_GUARDED_BY(mutex_) = TimePoint::min();  // the last link
   // Whether the peer speaks the extension `identity`; nothing before the first handshake.
   std::optional<bool> has_identity_ ABSL_GUARDED_BY(mutex_);
-  std::shared_ptr<Link> shared_link_ ABSL_GUARDED_BY(mutex_);  // of another Peer
-  Aliases aliases_ ABSL_GUARDED_BY(mutex_);                    // they share link_
-  std::vector<RetiredLink> retired_ ABSL_GUARDED_BY(mutex_);   // oldest first
-  LostLines lost_lines_ ABSL_GUARDED_BY(mutex_);               // until the next link
-  Activity serving_ ABSL_GUARDED_BY(mutex_);                   // of link_, until our drain is over
-  Proof proof_ ABSL_GUARDED_BY(mutex_);                        // of link_
-  bool renewing_ ABSL_GUARDED_BY(mutex_) = false;              // the first attempt has not ended
+  LostLines lost_lines_ ABSL_GUARDED_BY(mutex_);   // until the next link
+  bool renewing_ ABSL_GUARDED_BY(mutex_) = false;  // the first attempt has not ended
   WaitingCalls waiters_ ABSL_GUARDED_BY(mutex_){context_.options.limits, host_};
   bool demanded_ ABSL_GUARDED_BY(mutex_) = false;  // since the last attempt began
   std::string last_error_ ABSL_GUARDED_BY(mutex_);

@@ -172,13 +172,13 @@ bool Peer::TakeRetry(HandlerId handler, const SubrouteId* subroute) {
 }
 
 DrainScope Peer::PeerDrain() const {
-  return Current() != nullptr ? Current()->peer_drain() : DrainScope::kNone;
+  return links_.Current() != nullptr ? links_.Current()->peer_drain() : DrainScope::kNone;
 }
 
 std::shared_ptr<Link> Peer::Usable(bool of_library) const {
   const DrainScope drain = PeerDrain();
   const bool takes = drain == DrainScope::kNone || (drain == DrainScope::kProgram && of_library);
-  return takes ? Current() : nullptr;
+  return takes ? links_.Current() : nullptr;
 }
 
 Link* Peer::LinkHere() const {

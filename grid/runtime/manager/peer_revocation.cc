@@ -37,7 +37,8 @@ void ApplyRevocationsTo(const std::shared_ptr<ManagerCore>& core, const std::sha
 void Peer::BeginRenewal() {
   {
     std::lock_guard lock(mutex_);
-    if (link_ == nullptr || !proof_.dialed || link_->extensions().renew == 0) return;
+    if (links_.own() == nullptr || !links_.proof().dialed || links_.own()->extensions().renew == 0)
+      return;
     renewing_ = true;
   }
   home_.loops->PostTo(home_.index, [&](IoLoop* loop) {
@@ -53,12 +54,13 @@ void Peer::BeginRenewal() {
 
 bool Peer::Renew(const InstanceId& instance, const CallerIdentity& identity, Proof proof) {
   std::lock_guard lock(mutex_);
-  if (link_ == nullptr || link_->caller().instance != instance || proof.dialed != proof_.dialed) {
+  if (links_.own() == nullptr || links_.own()->caller().instance != instance ||
+      proof.dialed != links_.proof().dialed) {
     return false;
   }
   // A node that we dial has proven that it is the host, whatever else its certificate says.
-  if (!proof.dialed && !ProvesAsMuch(identity, link_->caller().identity)) return false;
-  proof_ = std::move(proof);
+  if (!proof.dialed && !ProvesAsMuch(identity, links_.own()->caller().identity)) return false;
+  links_.Renew(std::move(proof));
   return true;
 }
 
@@ -83,17 +85,17 @@ void Peer::ApplyRevocations() {
   std::vector<std::pair<std::shared_ptr<Link>, Proof>> proofs;
   {
     std::lock_guard lock(mutex_);
-    for (const RetiredLink& retired : retired_) proofs.emplace_back(retired.link, retired.proof);
+    links_.ForEach([&](const auto& owned) { proofs.emplace_back(owned.link, owned.proof); });
     // A renewal may bring a certificate that we trust.
-    if (link_ != nullptr) proofs.emplace_back(link_, renewing_ ? Proof() : proof_);
+    if (links_.own() != nullptr && renewing_) proofs.back().second = Proof();
   }
   for (const auto& [link, proof] : proofs) ApplyRevocationsTo(core_, link, proof.Check());
 }
 
 bool Peer::WouldAdmitMember(uint64_t connection, const std::string& name) const {
   std::unique_lock lock(mutex_);
-  const std::shared_ptr<Link> link = link_;
-  const Proof proof = proof_;
+  const std::shared_ptr<Link> link = links_.own();
+  const Proof proof = links_.proof();
   lock.unlock();
   return link != nullptr && link->caller().connection == connection && !proof.dialed &&
          context_.credentials.WouldAdmitMember(link->caller(), proof, name);

@@ -34,7 +34,7 @@ bool Peer::ShareConnection(const std::optional<InstanceId>& instance) {
     std::unique_lock lock(mutex_);
     if (state_ == ConnectionState::kShutdown) return true;
     const bool moves = Retire(activity);
-    shared_link_ = link;
+    links_.Share(link);
     state_ = ConnectionState::kConnected;
     last_error_.clear();
     dial_error_ = absl::OkStatus();
@@ -62,19 +62,19 @@ std::shared_ptr<Link> Peer::Lend(Peer& alias, const std::optional<InstanceId>& i
   std::lock_guard lock(mutex_);
   const bool same =
       instance.has_value() ? last_instance_ == instance : origin_.remote == alias.host_;
-  if (link_ != nullptr && same && (also_draining || PeerDrain() == DrainScope::kNone)) {
-    aliases_.push_back(alias.weak_from_this());
-    return link_;
+  if (links_.own() != nullptr && same && (also_draining || PeerDrain() == DrainScope::kNone)) {
+    links_.AddAlias(links_.own().get(), alias.weak_from_this());
+    return links_.own();
   }
-  for (RetiredLink& retired : retired_) {
+  for (const PeerLinks::Owned& retired : links_.retired()) {
     if (!also_draining || retired.link->caller().instance != instance) continue;
-    retired.aliases.push_back(alias.weak_from_this());
+    links_.AddAlias(retired.link.get(), alias.weak_from_this());
     return retired.link;
   }
   return nullptr;
 }
 
-void Peer::ReportDownTo(const Aliases& aliases, Link& link, const absl::Status& why) {
+void Peer::ReportDownTo(const PeerLinks::Aliases& aliases, Link& link, const absl::Status& why) {
   for (const auto& weak : aliases) {
     const std::shared_ptr<Peer> alias = weak.lock();
     if (alias == nullptr) continue;
@@ -83,8 +83,8 @@ void Peer::ReportDownTo(const Aliases& aliases, Link& link, const absl::Status& 
                               activity = link.activity(), lost = LostLines::Of(link)] {
       {
         std::lock_guard lock(alias->mutex_);
-        if (alias->shared_link_ != down) return;
-        alias->shared_link_ = nullptr;
+        if (alias->links_.shared() != down) return;
+        alias->links_.Unshare();
         alias->lost_lines_ = lost;
         alias->state_ = ConnectionState::kConnecting;
         alias->last_error_ = std::string(why.message());
@@ -109,14 +109,14 @@ std::vector<WaitingCall> Peer::TakeWaitersFor(const Link& link) {
 }
 
 bool Peer::MayMove() const {
-  const bool has_identity = link_ == nullptr || origin_.number != 0;
+  const bool has_identity = links_.own() == nullptr || origin_.number != 0;
   return PeerDrain() != DrainScope::kNone && kind_ == Kind::kMember && has_identity &&
-         core_->MovesOnDrain(Current()->asked_to_stay());
+         core_->MovesOnDrain(links_.Current()->asked_to_stay());
 }
 
 void Peer::OnDrainNotice(const Link& link, bool first) {
   std::lock_guard lock(mutex_);
-  if (Current().get() != &link || !MayMove()) return;
+  if (links_.Current().get() != &link || !MayMove()) return;
   // Dial once without a call, so that an idle client's next call finds a server that takes it.
   demanded_ = demanded_ || first;
   home_.PostIfRunning([self = shared_from_this()] { self->Connect(/*worked=*/true); });
@@ -124,14 +124,14 @@ void Peer::OnDrainNotice(const Link& link, bool first) {
 
 bool Peer::SeeksSuccessor() const {
   std::unique_lock lock(mutex_);
-  if (!MayMove() || retired_.size() >= kMaxRetiredLinks) return false;
+  if (!MayMove() || links_.retired().size() >= kMaxRetiredLinks) return false;
   lock.unlock();
   return IsInDemand();
 }
 
 bool Peer::HasOrderedCalls() const {
   std::lock_guard lock(mutex_);
-  return Current() != nullptr && Current()->counters().ordered_requests.Get() != 0;
+  return links_.Current() != nullptr && links_.Current()->counters().ordered_requests.Get() != 0;
 }
 
 Peer::LostLines Peer::LostLines::Of(Link& link) {
@@ -144,34 +144,30 @@ void Peer::LostLines::PassTo(Link& link) const {
 
 uint64_t Peer::NewestDrainingLink() const {
   std::lock_guard lock(mutex_);
-  const uint64_t retired = retired_.empty() ? 0 : retired_.back().link->caller().connection;
+  const uint64_t retired =
+      links_.retired().empty() ? 0 : links_.retired().back().link->caller().connection;
   if (!context_.options.client || PeerDrain() == DrainScope::kNone) return retired;
-  return std::max(retired, Current()->caller().connection);
+  return std::max(retired, links_.Current()->caller().connection);
 }
 
 bool Peer::Retire(const Activity& activity) {
-  const std::shared_ptr<Link> link = Current();
+  const std::shared_ptr<Link> link = links_.Current();
   if (link == nullptr) return false;
   Report(PeerEvent::Kind::kDisconnected, *link,
          DisconnectedError(absl::StrCat(host_, " is draining, and new calls go to another process"),
                            Delivery::kNotSent),
          activity);
-  shared_link_ = nullptr;
-  if (link_ == nullptr) return true;
-  retired_.push_back({std::exchange(link_, nullptr), std::move(serving_), std::move(proof_),
-                      std::exchange(aliases_, {})});
+  links_.Retire();
   return true;
 }
 
 bool Peer::OnRetiredLinkDown(Link& link, const absl::Status& why, std::string_view cause) {
   std::unique_lock lock(mutex_);
-  const auto found = std::find_if(retired_.begin(), retired_.end(),
-                                  [&](const RetiredLink& one) { return one.link.get() == &link; });
-  if (found == retired_.end()) return false;
-  const RetiredLink retired = std::move(*found);  // destroyed without the lock
-  if (retired_.size() == kMaxRetiredLinks)
+  if (links_.own().get() == &link) return false;
+  const PeerLinks::Owned retired = links_.Remove(&link);  // destroyed without the lock
+  if (retired.link == nullptr) return false;
+  if (links_.retired().size() + 1 == kMaxRetiredLinks)
     home_.PostIfRunning([self = shared_from_this()] { self->Connect(/*worked=*/false); });
-  retired_.erase(found);
   AddCounters(link.counters(), &totals_);
   Count(cause == kClosePeerReplaced ? kClosePeerClosed : cause);
   lock.unlock();
