@@ -102,7 +102,8 @@ Manager::~Manager() {
       core->Join();
       core->Clear();
     };
-    core->OnOwnThread() ? internal::RunInBackground(finish) : finish();
+    if (core->OnOwnThread()) return internal::RunInBackground(finish);
+    finish();
   });
 }
 

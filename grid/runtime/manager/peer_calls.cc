@@ -398,13 +398,15 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   if (!is_self()) end->set_waits_for_connection();
   auto shared = std::shared_ptr<OpenTask>(std::move(open));
   const auto run = [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> to) {
-    to.ok() ? shared->Run(**to) : shared->Fail(*self, to.status());
+    if (to.ok()) return shared->Run(**to);
+    shared->Fail(*self, to.status());
   };
   const auto moves_on = [has_group = !group.empty()](const absl::Status& why) {
     return has_group && (absl::IsUnavailable(why) || absl::IsNotFound(why));
   };
   const auto next = [=](absl::StatusOr<std::shared_ptr<Link>> to) {
-    moves_on(to.status()) ? WaitForAny(group, call, until, *end, run) : run(std::move(to));
+    if (moves_on(to.status())) return WaitForAny(group, call, until, *end, run);
+    run(std::move(to));
   };
   // Don't await a dial that only the peer can make, because nothing reports its failure.
   const auto number = group.empty() || dials_ || is_self() || MayDialInReverse()
@@ -429,7 +431,11 @@ void Peer::WaitForAny(const PeerList& group, const UnsentCall& call, TimePoint u
   };
   for (const std::shared_ptr<Peer>& peer : group) {
     const absl::StatusOr<uint64_t> number = peer->Wait(call, until, once);
-    number.ok() ? peer->WithdrawAfterWait(end, *number) : once(number.status());
+    if (number.ok()) {
+      peer->WithdrawAfterWait(end, *number);
+    } else {
+      once(number.status());
+    }
   }
 }
 
@@ -653,8 +659,13 @@ TimePoint Peer::EndDueWaiters(bool started, bool all) {
       absl::StrCat("no connection to ", host_, all ? "" : " before the deadline",
                    cause.empty() ? context_.loops->StartFailure() : ": ", cause)));
   lock.unlock();
-  for (Waiter& waiter : due)
-    waiter.pauses&& started ? waiter.ready(std::shared_ptr<Link>()) : waiter.ready(why);
+  for (Waiter& waiter : due) {
+    if (waiter.pauses && started) {
+      waiter.ready(std::shared_ptr<Link>());
+    } else {
+      waiter.ready(why);
+    }
+  }
   return next;
 }
 

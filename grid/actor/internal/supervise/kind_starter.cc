@@ -311,10 +311,12 @@ void KindStarter::Core::OnNeighbours(const std::string& path, uint64_t number, T
     // The newest start goes first, so that the next lookup gets a late deadline.
     for (auto at = waiting.rbegin(); at != waiting.rend(); ++at) {
       const Operation& operation = at->second;
-      const bool again = operation->completion && absl::IsDeadlineExceeded(found.status()) &&
-                         operation->deadline > deadline;
-      again ? FindNeighbours(operation)
-            : End(operation, WithDelivery(found.status(), Delivery::kNotSent));
+      if (operation->completion && absl::IsDeadlineExceeded(found.status()) &&
+          operation->deadline > deadline) {
+        FindNeighbours(operation);
+      } else {
+        End(operation, WithDelivery(found.status(), Delivery::kNotSent));
+      }
     }
     return;
   }
@@ -322,8 +324,11 @@ void KindStarter::Core::OnNeighbours(const std::string& path, uint64_t number, T
   for (const auto& [begun, operation] : waiting) {
     if (!operation->completion) continue;
     // Beside may need an actor that has started after this lookup began.
-    const bool again = operation->request.running.has_value() && begun > number;
-    again ? FindNeighbours(operation) : UseNeighbours(operation, members);
+    if (operation->request.running.has_value() && begun > number) {
+      FindNeighbours(operation);
+    } else {
+      UseNeighbours(operation, members);
+    }
   }
 }
 
@@ -657,7 +662,8 @@ internal::CalleeStarter KindStarter::callee_starter() const {
     auto kept = client != nullptr ? std::make_shared<const ForwardedClient>(*client) : nullptr;
     return gate->Post([weak, name, kept, limit, started = std::move(started)]() mutable {
       const auto core = weak.lock();
-      core != nullptr ? core->StartCallee(name, kept, limit, std::move(started)) : started({});
+      if (core == nullptr) return started({});
+      core->StartCallee(name, kept, limit, std::move(started));
     });
   };
 }

@@ -346,7 +346,11 @@ void PatrolCore::OnActors(const WatchEvent& event) {
   }
   const bool added = event.kind != WatchEvent::Kind::kRemoved;
   for (const Entry& entry : event.entries) {
-    added ? ++totals_[&PatrolStats::running] : --totals_[&PatrolStats::running];
+    if (added) {
+      ++totals_[&PatrolStats::running];
+    } else {
+      --totals_[&PatrolStats::running];
+    }
     if ((added ? ++running_[entry.member] : --running_[entry.member]) == 0)
       running_.erase(entry.member);
     const std::optional<size_t> index = PatrolledIndex(options_.path, entry.name);
