@@ -67,8 +67,8 @@ Publisher ActorSystem::Topic(std::string_view path) const {
 
 void ActorSystem::StartCalleesBy(const KindStarter& starter) {
   core_->SetCalleeStarter(starter.callee_starter());
-  starter.ObserveMembers([weak = std::weak_ptr(core_->env())](const MembershipView& view) {
-    if (const auto env = weak.lock()) env->locations().SetMembers(view);
+  starter.ObserveMembers([weak = std::weak_ptr(core_->context())](const MembershipView& view) {
+    if (const auto context = weak.lock()) context->locations().SetMembers(view);
   });
 }
 

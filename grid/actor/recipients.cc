@@ -67,13 +67,13 @@ absl::Status UndecodableError(const absl::Status& decoded, const Target& from) {
 
 void FailureLogger::Log(const char* subject, const absl::Status& why) const {
   static auto* const without_system = new FailureLogLimit();
-  FailureLogLimit& limit = to != nullptr ? to->env().log_limit() : *without_system;
-  if (!limit.Due(type, subject, to != nullptr ? to->env().clock().Now() : RealClock()->Now()))
+  FailureLogLimit& limit = to != nullptr ? to->context().log_limit() : *without_system;
+  if (!limit.Due(type, subject, to != nullptr ? to->context().clock().Now() : RealClock()->Now()))
     return;
   const std::string line = absl::StrCat(subject, " of type \"", std::string(type), "\"",
                                         to != nullptr ? " to " + to->selector().ToString() : "",
                                         " has failed: ", why.message());
-  (log != nullptr || to == nullptr ? *GuardedLog(log) : to->env().log())
+  (log != nullptr || to == nullptr ? *GuardedLog(log) : to->context().log())
       .Log(LogLevel::kWarning, line);
 }
 
@@ -105,7 +105,7 @@ void StartSend(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&& mes
   }
   CandidatePtr picked;
   if (core->SendAtOnce(message, picked)) {
-    return core->env().Complete(std::move(completion), absl::OkStatus());
+    return core->context().Complete(std::move(completion), absl::OkStatus());
   }
   const auto status = [](const RawResult& result) { return result.answer.status(); };
   MakeCall(core, std::move(message), CallCompletion(Converting(std::move(completion), status)),
@@ -141,7 +141,7 @@ void DropGather(const std::shared_ptr<GatherOperation>& gather) { gather->Drop()
 
 absl::Status Recipients::CheckMayBlock() const {
   // Without a carrier the operation fails at once.
-  const auto carrier = core_ != nullptr ? core_->env().carrier() : nullptr;
+  const auto carrier = core_ != nullptr ? core_->context().carrier() : nullptr;
   const absl::Status may = carrier != nullptr ? carrier->CheckMayBlock() : absl::OkStatus();
   return may.ok() ? may : NotSent(may);
 }

@@ -97,7 +97,7 @@ class OwnPublications {
     LocalPatterns patterns;
     for (const auto& resident : system.All(*Path::Parse(kPatternsPath)))
       patterns.emplace(PatternOf(resident->entry()), resident);
-    for (const auto& publisher : system_.env()->Publishers()) {
+    for (const auto& publisher : system_.context()->Publishers()) {
       std::optional<LocalBacklog> backlog = publisher->Backlog();
       if (!backlog.has_value()) continue;
       std::vector<Receivers::iterator> receivers;
@@ -131,7 +131,7 @@ class OwnPublications {
       const LocalBacklog::Left left = backlog.publications.left();
       // Without the directory, an unaddressed publication would wait until the time is up.
       if ((left.awaited || (left.unaddressed && system_.HasSession())) && !time_is_up) return false;
-      system_.env()->lost_publications() += left.undelivered;
+      system_.context()->lost_publications() += left.undelivered;
       for (const auto receiver : backlog.receivers) {
         if (--receiver->second.backlogs == 0) receivers_.erase(receiver);
       }
@@ -224,7 +224,7 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   // 1. Refuse new work. Actors that another member can take over finish their mailboxes and move.
   const auto calls = CoreAccess::Of(manager)->DrainProgram();
   UnfinishedWork work = {[&] { return calls.expired(); }};
-  actors.env()->lost_publications() = 0;
+  actors.context()->lost_publications() = 0;
   OwnPublications own_publications(actors);
   actors.BeginStop(limit);
   publish({{Member::kDraining, "true"}, {Member::kStopping, "true"}});
@@ -291,7 +291,7 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   for (int link = 0; link < kLongestChain; ++link) {
     actors.StopWhere(with_hook);  // those that the last messages have started
     // Queued publications are awaited also without a directory session, and a client has none.
-    actors.env()->AddUnfinished(SentBy::kNone, work);
+    actors.context()->AddUnfinished(SentBy::kNone, work);
     if (is_member) actors.AddUnfinished(SentBy::kActors, work);
     work.emplace_back([&] { return moves->IsFinished(); });
     steps.Finish(end, work, end_ready_actors);
@@ -327,7 +327,7 @@ absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limi
   close_connections();
   absl::Status result = stopped.value_or(absl::DeadlineExceededError(
       "actors did not stop in time: their names are released when the lease expires"));
-  const uint64_t lost = actors.env()->lost_publications();
+  const uint64_t lost = actors.context()->lost_publications();
   if (lost == 0) return result;
   return {result.ok() ? absl::StatusCode::kDataLoss : result.code(),
           absl::StrCat(result.message(), result.ok() ? "" : "; ", lost,

@@ -90,9 +90,9 @@ TEST(RecipientsThreadsTest, MaxCallsAndTheCountersAreExactOverAllThreads) {
   LocalDirectory table({.io = &io});
   auto directory = *table.Join({.io = &io, .member = "self", .log = NullLog()});
   const auto post = std::make_shared<BusyPost>();
-  auto env = std::make_shared<internal::RecipientsContext>(internal::RecipientsContextOptions{
+  auto context = std::make_shared<internal::RecipientsContext>(internal::RecipientsContextOptions{
       .post = post, .directory = directory.get(), .io = &io, .limits = {.max_calls = 101}});
-  const Recipients to(internal::RecipientsCore::Make(env, "r/k/1", CallPolicy(), std::nullopt));
+  const Recipients to(internal::RecipientsCore::Make(context, "r/k/1", CallPolicy(), std::nullopt));
   std::vector<std::thread> callers(20);
   for (std::thread& caller : callers) {
     caller = std::thread([&] {
@@ -100,11 +100,11 @@ TEST(RecipientsThreadsTest, MaxCallsAndTheCountersAreExactOverAllThreads) {
     });
   }
   for (std::thread& caller : callers) caller.join();
-  EXPECT_EQ(env->counters().Sum(&ActorStats::calls), 120u);
-  EXPECT_EQ(env->counters().Sum(&ActorStats::under_way), 101u);
-  EXPECT_EQ(env->counters().Sum(&ActorStats::call_limit), 19u);
-  env->Close();
-  EXPECT_EQ(env->counters().Sum(&ActorStats::under_way), 0u);
+  EXPECT_EQ(context->counters().Sum(&ActorStats::calls), 120u);
+  EXPECT_EQ(context->counters().Sum(&ActorStats::under_way), 101u);
+  EXPECT_EQ(context->counters().Sum(&ActorStats::call_limit), 19u);
+  context->Close();
+  EXPECT_EQ(context->counters().Sum(&ActorStats::under_way), 0u);
   directory.reset();
   io.poll();
 }
@@ -131,7 +131,7 @@ TEST(RecipientsThreadsTest, VerbsCompleteOnce_WhateverHappensAtTheSameTime) {
   for (int i = 0; i < 6; ++i) held.push_back(hold(i));
 
   const auto post = std::make_shared<BusyPost>();
-  auto env = std::make_shared<internal::RecipientsContext>(internal::RecipientsContextOptions{
+  auto context = std::make_shared<internal::RecipientsContext>(internal::RecipientsContextOptions{
       .post = post, .directory = ours.get(), .io = &io, .limits = {.max_fan_out = 2}});
   CallPolicy policy;
   policy.deadline = milliseconds(200);
@@ -139,14 +139,14 @@ TEST(RecipientsThreadsTest, VerbsCompleteOnce_WhateverHappensAtTheSameTime) {
   const Selector all = Selector::Under(*Path::Parse("r/k"));
   const auto to = [&](Routing routing) {
     return Recipients(
-        internal::RecipientsCore::Make(env, all, std::move(routing), policy, std::nullopt));
+        internal::RecipientsCore::Make(context, all, std::move(routing), policy, std::nullopt));
   };
   const Recipients one = to(Routing::LeastOutstanding()), several = to(Routing::All()),
                    first = to(Routing::First(2));
   // A name that is there every other moment: its calls wait.
   const Name lone = *Name::Parse("r/lone/1");
   const Recipients waits(internal::RecipientsCore::Make(
-      env, Selector::Of({lone}), Routing::LocalFirst(), policy, std::nullopt));
+      context, Selector::Of({lone}), Routing::LocalFirst(), policy, std::nullopt));
 
   std::atomic<int> begun{0}, completed{0};
   std::atomic<bool> stop{false};
@@ -186,15 +186,15 @@ TEST(RecipientsThreadsTest, VerbsCompleteOnce_WhateverHappensAtTheSameTime) {
       EXPECT_TRUE(there->Release(asio::use_future).get().ok());
     }
   }
-  env->Close();
+  context->Close();
   stop = true;
   for (std::thread& caller : callers) caller.join();
   // What was begun before has been ended by Close, what came later was refused.
   post->Join();
   EXPECT_EQ(completed, begun);
-  EXPECT_EQ(env->counters().Sum(&ActorStats::under_way), 0u);
-  EXPECT_EQ(env->counters()[&ActorStats::watches], 0u);
-  EXPECT_EQ(env->counters()[&ActorStats::waiting_calls], 0u);
+  EXPECT_EQ(context->counters().Sum(&ActorStats::under_way), 0u);
+  EXPECT_EQ(context->counters()[&ActorStats::watches], 0u);
+  EXPECT_EQ(context->counters()[&ActorStats::waiting_calls], 0u);
   held.clear();
   EXPECT_TRUE(ours->Stop(asio::use_future).get().ok());
   EXPECT_TRUE(theirs->Stop(asio::use_future).get().ok());

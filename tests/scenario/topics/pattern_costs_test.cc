@@ -61,7 +61,7 @@ class PatternCostsTest : public ::testing::Test {
   // It expires when no topic of the publishing node expects the subscriber any more.
   std::weak_ptr<internal::Candidate> SubscriptionOfTheActor(Fleet& fleet) {
     auto& system = internal::SystemCore::Of(fleet.simulation.actors(kOtherHost));
-    for (const auto& one : system.env()->locations().Patterns()->Match(topics_[0]).selected) {
+    for (const auto& one : system.context()->locations().Patterns()->Match(topics_[0]).selected) {
       if (one->follows_actor) return one;
     }
     return {};

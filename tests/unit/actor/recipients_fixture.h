@@ -162,7 +162,7 @@ class RecipientsTest : public ::testing::Test {
 
   void SetUp() override { Open({}); }
   void TearDown() override {
-    if (env_ != nullptr) env_->Close();
+    if (context_ != nullptr) context_->Close();
     testing::Drain(io_);
     // Each remembers whom it was to tell, who keep the post.
     post_->sent.clear();
@@ -171,8 +171,8 @@ class RecipientsTest : public ::testing::Test {
   }
   // A new system, with these limits.
   void Open(ActorLimits limits, uint64_t seed = 1) {
-    if (env_ != nullptr) env_->Close();
-    env_ = std::make_shared<internal::RecipientsContext>(
+    if (context_ != nullptr) context_->Close();
+    context_ = std::make_shared<internal::RecipientsContext>(
         internal::RecipientsContextOptions{.post = post_,
                                            .directory = &At("self"),
                                            .io = &io_,
@@ -228,8 +228,8 @@ class RecipientsTest : public ::testing::Test {
   static CallPolicy P(const char* text) { return *CallPolicy::Parse(text); }
   Recipients To(Selector selector, Routing routing = Routing::RoundRobin(),
                 CallPolicy policy = CallPolicy()) {
-    return Recipients(internal::RecipientsCore::Make(env_, std::move(selector), std::move(routing),
-                                                     policy, std::nullopt));
+    return Recipients(internal::RecipientsCore::Make(context_, std::move(selector),
+                                                     std::move(routing), policy, std::nullopt));
   }
 
   bool Run(absl::FunctionRef<bool()> predicate, Duration limit) {
@@ -277,7 +277,7 @@ class RecipientsTest : public ::testing::Test {
   }
   ActorStats counters() const {
     ActorStats stats;
-    env_->counters().AddTo(ActorMetrics(), &stats);
+    context_->counters().AddTo(ActorMetrics(), &stats);
     return stats;
   }
 
@@ -286,7 +286,7 @@ class RecipientsTest : public ::testing::Test {
   LocalDirectory table_{{.io = &io_, .clock = clock_}};
   std::map<std::string, std::unique_ptr<Directory>> directories_;
   const std::shared_ptr<FakeCarrier> post_ = std::make_shared<FakeCarrier>();
-  std::shared_ptr<internal::RecipientsContext> env_;
+  std::shared_ptr<internal::RecipientsContext> context_;
 };
 
 }  // namespace grid

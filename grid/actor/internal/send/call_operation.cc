@@ -121,15 +121,15 @@ bool CallOperation::End(absl::Status why) {
     cancellation_.Cancel(why);
     CallCancellation::Cancel({shared_from_this(), &sent_.cancellation});
   }
-  if (absl::IsCancelled(why)) ++core_->env().counters()[&ActorStats::verbs_cancelled];
+  if (absl::IsCancelled(why)) ++core_->context().counters()[&ActorStats::verbs_cancelled];
   Complete({.answer = outbox.ErrorOf(*this, why, Delivery::kNotSent)});
   return true;
 }
 
 void CallOperation::Complete(RawResult&& result, asio::io_context* io) {
   CallCompletion completion = std::move(completion_);
-  core_->env().in_flight().Remove(*this);
-  core_->env().Complete(std::move(completion), std::move(result), io);
+  core_->context().in_flight().Remove(*this);
+  core_->context().Complete(std::move(completion), std::move(result), io);
 }
 
 }  // namespace grid::internal

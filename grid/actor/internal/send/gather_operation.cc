@@ -29,7 +29,7 @@ void GatherOperation::OnListed(const absl::Status& listed) {
   core_->SetListed();
   std::optional<std::vector<CandidatePtr>> selected = core_->Select();
   if (!selected.has_value()) return WaitForList();
-  RecipientsContext& env = core_->env();
+  RecipientsContext& context = core_->context();
   if (const absl::Status fits = core_->CheckTargets(selected->size()); !fits.ok())
     return Fail(fits);
   {
@@ -43,7 +43,7 @@ void GatherOperation::OnListed(const absl::Status& listed) {
       const Target& target = candidate->target;
       const bool same = !slots_.empty() && slots_.back().candidate->target.name == target.name;
       twin = same && message_.call != 0 ? twin + 1 : 0;
-      if (twin == calls.size()) calls.push_back(env.NextNumber());
+      if (twin == calls.size()) calls.push_back(context.NextNumber());
       known_.emplace(target.name, target.epoch);
       all.push_back(slots_.size());
       slots_.push_back({.candidate = std::move(candidate), .call = calls[twin]});
@@ -56,9 +56,9 @@ void GatherOperation::OnListed(const absl::Status& listed) {
     }
     open_ = slots_.size();
     Enqueue(all);
-    const size_t most_members = env.limits().max_fan_out;
+    const size_t most_members = context.limits().max_fan_out;
     if (queue_.size() > most_members) {
-      env.counters()[&ActorStats::fan_out_limit] += queue_.size() - most_members;
+      context.counters()[&ActorStats::fan_out_limit] += queue_.size() - most_members;
     }
   }
   GoOn();
@@ -96,7 +96,7 @@ void GatherOperation::Pump() {
   std::unique_lock lock(mutex_);
   // What completes inside DeliverMany comes back here: the loop below goes on for it.
   if (std::exchange(pumping_, true)) return;
-  const size_t most = std::max<size_t>(core_->env().limits().max_fan_out, 1);
+  const size_t most = std::max<size_t>(core_->context().limits().max_fan_out, 1);
   while (!over_ && !queue_.empty() && messages_ < most) {
     const auto [group, slots] = std::move(queue_.front());
     queue_.pop_front();
@@ -231,16 +231,16 @@ bool GatherOperation::Enough() const {
 }
 
 void GatherOperation::Next(NextCompletion completion) {
-  RecipientsContext& env = core_->env();
+  RecipientsContext& context = core_->context();
   {
     std::unique_lock lock(mutex_);
     if (next_) {
       lock.unlock();
-      return env.Complete(std::move(completion),
-                          absl::FailedPreconditionError("another Next is in progress"));
+      return context.Complete(std::move(completion),
+                              absl::FailedPreconditionError("another Next is in progress"));
     }
-    env.OnCancel(completion.cancellation_slot(), asio::cancellation_type::all,
-                 IfAlive(this, &GatherOperation::CancelNext, ++next_number_));
+    context.OnCancel(completion.cancellation_slot(), asio::cancellation_type::all,
+                     IfAlive(this, &GatherOperation::CancelNext, ++next_number_));
     next_ = std::move(completion);
   }
   Tell();
@@ -280,8 +280,8 @@ void GatherOperation::Tell() {
       all = std::move(all_);
     }
   }
-  if (next) core_->env().Complete(std::move(next), std::move(result));
-  if (all) core_->env().Complete(std::move(all), std::move(results));
+  if (next) core_->context().Complete(std::move(next), std::move(result));
+  if (all) core_->context().Complete(std::move(all), std::move(results));
 }
 
 // --- The end ---
@@ -289,13 +289,13 @@ void GatherOperation::Tell() {
 bool GatherOperation::End(absl::Status why) {
   const bool cancelled = absl::IsCancelled(why);
   if (!Finish(std::move(why), /*show_open=*/true)) return false;
-  if (cancelled) ++core_->env().counters()[&ActorStats::verbs_cancelled];
+  if (cancelled) ++core_->context().counters()[&ActorStats::verbs_cancelled];
   return true;
 }
 
 void GatherOperation::Drop() {
   if (Finish(absl::CancelledError("the results were dropped"), /*show_open=*/false)) {
-    ++core_->env().counters()[&ActorStats::verbs_cancelled];
+    ++core_->context().counters()[&ActorStats::verbs_cancelled];
   }
 }
 
@@ -335,7 +335,7 @@ bool GatherOperation::Finish(absl::Status status, bool show_open) {
     cancellation_.Cancel(status.ok() ? absl::CancelledError("enough other targets have responded")
                                      : status);
   }
-  core_->env().in_flight().Remove(*this);
+  core_->context().in_flight().Remove(*this);
   Tell();
   return true;
 }

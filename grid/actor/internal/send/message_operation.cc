@@ -40,20 +40,20 @@ std::unique_ptr<OutcomeSink> MessageOperation::SinkFor(size_t index) {
 }
 
 void MessageOperation::Start(uint64_t ActorStats::*counter, asio::cancellation_slot slot) {
-  RecipientsContext& env = core_->env();
+  RecipientsContext& context = core_->context();
   if (slot.is_connected()) {
     // RecipientsContext::OnCancel would write the context's reference count, which all threads share.
     slot.assign([weak = weak_from_this()](asio::cancellation_type type) {
       const auto self = weak.lock();
       if (self == nullptr || !(type & asio::cancellation_type::terminal)) return;
-      self->core_->env().OnControl(
+      self->core_->context().OnControl(
           IfAlive(self.get(), &MessageOperation::End, absl::CancelledError("cancelled")));
     });
   }
   if (const absl::Status valid = core_->Check(message_, one_); !valid.ok()) return Fail(valid);
-  ++env.counters().Part(counter);
+  ++context.counters().Part(counter);
   core_->Stamp(message_);
-  if (const absl::Status added = env.in_flight().Add(shared_from_this()); !added.ok()) {
+  if (const absl::Status added = context.in_flight().Add(shared_from_this()); !added.ok()) {
     return Fail(added);
   }
   if (message_.meta != nullptr && !FollowParent()) return;
@@ -62,11 +62,11 @@ void MessageOperation::Start(uint64_t ActorStats::*counter, asio::cancellation_s
 
 bool MessageOperation::HasTimedOut() const {
   return IsTimeout(message_.deadline - core_->policy().deadline, message_.deadline,
-                   core_->env().clock().Now());
+                   core_->context().clock().Now());
 }
 
 bool MessageOperation::FollowParent() {
-  if (message_.deadline <= core_->env().clock().Now()) {
+  if (message_.deadline <= core_->context().clock().Now()) {
     Fail(NotSent(absl::DeadlineExceededError("the deadline of the parent call has passed")));
     return false;
   }

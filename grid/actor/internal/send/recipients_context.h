@@ -1,9 +1,9 @@
 // RecipientsContext: what all Recipients of one ActorSystem share: the MessageCarrier, the
 // LocationTable, the operations in flight, the control thread, limits and counters.
 //
-//   auto env = std::make_shared<RecipientsContext>(RecipientsContextOptions{...});
-//   Recipients workers(RecipientsCore::Make(env, selector, routing, policy, std::nullopt));
-//   env->Close();      // the system stops: operations in flight end, and later ones are refused
+//   auto context = std::make_shared<RecipientsContext>(RecipientsContextOptions{...});
+//   Recipients workers(RecipientsCore::Make(context, selector, routing, policy, std::nullopt));
+//   context->Close();      // the system stops: operations in flight end, and later ones are refused
 //
 // Handles share it and may outlive the system. Any thread.
 #ifndef GRID_GRID_ACTOR_INTERNAL_SEND_RECIPIENTS_CONTEXT_H_

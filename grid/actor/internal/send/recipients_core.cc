@@ -9,16 +9,16 @@
 
 namespace grid::internal {
 
-std::shared_ptr<RecipientsCore> RecipientsCore::Make(std::shared_ptr<RecipientsContext> env,
+std::shared_ptr<RecipientsCore> RecipientsCore::Make(std::shared_ptr<RecipientsContext> context,
                                                      Selector selector, Routing routing,
                                                      const CallPolicy& policy,
                                                      std::optional<Name> from) {
-  auto core = std::make_shared<RecipientsCore>(std::move(env), policy, from);
+  auto core = std::make_shared<RecipientsCore>(std::move(context), policy, from);
   core->check_ = selector.Check();
   core->check_.Update(routing.Check());
   core->check_.Update(policy.Check());
   if (core->check_.ok()) {
-    LocationTable& table = core->env_->locations();
+    LocationTable& table = core->context_->locations();
     const bool one_name = routing.one() && selector.names().size() == 1 &&
                           selector.where().empty() && selector.except().empty();
     core->location_ = one_name ? *table.Of(selector.names().begin()->text()) : table.Of(selector);
@@ -28,13 +28,13 @@ std::shared_ptr<RecipientsCore> RecipientsCore::Make(std::shared_ptr<RecipientsC
   return core;
 }
 
-std::shared_ptr<RecipientsCore> RecipientsCore::Make(std::shared_ptr<RecipientsContext> env,
+std::shared_ptr<RecipientsCore> RecipientsCore::Make(std::shared_ptr<RecipientsContext> context,
                                                      std::string_view name,
                                                      const CallPolicy& policy,
                                                      const std::optional<Name>& from) {
-  absl::StatusOr<std::shared_ptr<Location>> location = env->locations().Of(name);
+  absl::StatusOr<std::shared_ptr<Location>> location = context->locations().Of(name);
   auto core = std::allocate_shared<RecipientsCore>(RecyclingAllocator<RecipientsCore>(),
-                                                   std::move(env), policy, from);
+                                                   std::move(context), policy, from);
   core->check_ = location.ok() ? policy.Check() : location.status();
   if (location.ok()) core->location_ = *std::move(location);
   return core;
@@ -71,21 +71,21 @@ absl::Status RecipientsCore::Check(const EncodedMessage& message, bool one) cons
 }
 
 absl::Status RecipientsCore::CheckTargets(size_t count) const {
-  const size_t most = env_->limits().max_targets;
+  const size_t most = context_->limits().max_targets;
   if (count <= most) return absl::OkStatus();
-  ++env_->counters()[&ActorStats::target_limit];
+  ++context_->counters()[&ActorStats::target_limit];
   return NotSent(absl::ResourceExhaustedError(absl::StrCat(
       selector().ToString(), " matches ", count, " targets, but the limit max_targets is ", most)));
 }
 
 void RecipientsCore::Stamp(EncodedMessage& message) const {
   message.acknowledge = policy_.acknowledge;
-  message.deadline = env_->clock().Now() + policy_.deadline;
+  message.deadline = context_->clock().Now() + policy_.deadline;
   if (message.meta != nullptr)
     message.deadline = std::min(message.deadline, message.meta->deadline);
   message.from = from_.has_value() ? &*from_ : nullptr;
   message.deduplicate = policy_.deduplicate;
-  if (message.deduplicate.count() > 0) message.call = env_->NextNumber();
+  if (message.deduplicate.count() > 0) message.call = context_->NextNumber();
 }
 
 bool RecipientsCore::SendAtOnce(EncodedMessage& message, CandidatePtr& picked) {
@@ -97,9 +97,9 @@ bool RecipientsCore::SendAtOnce(EncodedMessage& message, CandidatePtr& picked) {
   if (box == nullptr || !outbox().IsClear(*picked, message.priority())) return false;
   Stamp(message);
   // Our own process is always a trusted caller.
-  Letter letter = env_->letters().Make(message);
+  Letter letter = context_->letters().Make(message);
   if (!box->PutAtOnce(letter)) return false;
-  ++env_->counters().Part(&ActorStats::sends);
+  ++context_->counters().Part(&ActorStats::sends);
   location_->Answered(*picked);
   return true;
 }
@@ -107,7 +107,7 @@ bool RecipientsCore::SendAtOnce(EncodedMessage& message, CandidatePtr& picked) {
 std::shared_ptr<LetterBox> RecipientsCore::BoxOf(Candidate& candidate) {
   if (!candidate.here) return nullptr;
   if (std::shared_ptr<LetterBox> known = location_->BoxOf(candidate)) return known;
-  const std::shared_ptr<MessageCarrier> carrier = env_->carrier();
+  const std::shared_ptr<MessageCarrier> carrier = context_->carrier();
   std::shared_ptr<LetterBox> box =
       carrier != nullptr ? carrier->BoxHere(candidate.target) : nullptr;
   if (box != nullptr) location_->KeepBox(candidate, box);

@@ -26,16 +26,16 @@ namespace grid::internal {
 class RecipientsCore final {
  public:
   // `from`: the actor that sends, if one does. If an argument is invalid, every operation fails.
-  static std::shared_ptr<RecipientsCore> Make(std::shared_ptr<RecipientsContext> env,
+  static std::shared_ptr<RecipientsCore> Make(std::shared_ptr<RecipientsContext> context,
                                               Selector selector, Routing routing,
                                               const CallPolicy& policy, std::optional<Name> from);
-  static std::shared_ptr<RecipientsCore> Make(std::shared_ptr<RecipientsContext> env,
+  static std::shared_ptr<RecipientsCore> Make(std::shared_ptr<RecipientsContext> context,
                                               std::string_view name, const CallPolicy& policy,
                                               const std::optional<Name>& from);
   // For Make.
-  RecipientsCore(std::shared_ptr<RecipientsContext> env, const CallPolicy& policy,
+  RecipientsCore(std::shared_ptr<RecipientsContext> context, const CallPolicy& policy,
                  const std::optional<Name>& from)
-      : env_(std::move(env)), policy_(policy), from_(from) {}
+      : context_(std::move(context)), policy_(policy), from_(from) {}
 
   const Selector& selector() const;
   const Routing& routing() const { return routing_; }
@@ -43,7 +43,7 @@ class RecipientsCore final {
   const std::optional<Name>& from() const { return from_; }
   // OK, or kInvalidArgument for a selector, routing or policy that no operation can use.
   const absl::Status& check() const { return check_; }
-  RecipientsContext& env() const { return *env_; }
+  RecipientsContext& context() const { return *context_; }
 
   // --- These need check() to be OK ---
 
@@ -85,7 +85,7 @@ class RecipientsCore final {
   // The mailbox of a candidate in this process, which is then remembered; otherwise null.
   std::shared_ptr<LetterBox> BoxOf(Candidate& candidate);
 
-  const std::shared_ptr<RecipientsContext> env_;
+  const std::shared_ptr<RecipientsContext> context_;
   const CallPolicy policy_;
   const std::optional<Name> from_;
   // These three are set by Make.

@@ -64,11 +64,11 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   Recipients To(Selector selector, Routing routing, const CallPolicy& policy,
                 std::optional<Name> from) const;
   Recipients To(std::string_view name, const CallPolicy& policy) const {
-    return Recipients(RecipientsCore::Make(env_, name, policy, options_.from));
+    return Recipients(RecipientsCore::Make(context_, name, policy, options_.from));
   }
-  const std::shared_ptr<RecipientsContext>& env() const { return env_; }
+  const std::shared_ptr<RecipientsContext>& context() const { return context_; }
   TopicTable& publishers() { return publishers_; }
-  void SetCalleeStarter(CalleeStarter starter) { env_->SetCalleeStarter(std::move(starter)); }
+  void SetCalleeStarter(CalleeStarter starter) { context_->SetCalleeStarter(std::move(starter)); }
   ResidentList All(const Path& path = Path::Root()) const;
   std::vector<Entry> List() const;
   size_t MarkAllDraining();
@@ -105,7 +105,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   CallGate& entry_gate() { return entry_gate_; }
 
   // ActorHost.
-  const std::string& self() const override { return env_->self(); }
+  const std::string& self() const override { return context_->self(); }
   void StartActor(const Name& name, ActorFactory factory, ActorOptions options,
                   Completion<absl::StatusOr<uint64_t>> completion) override;
   void MarkDraining(const Name& name, uint64_t epoch) override;
@@ -180,7 +180,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   const std::shared_ptr<TopicServer> topics_;
   const std::shared_ptr<Router> carrier_;
   const std::shared_ptr<DeliveryServer> server_;
-  const std::shared_ptr<RecipientsContext> env_;
+  const std::shared_ptr<RecipientsContext> context_;
   const std::shared_ptr<SubscriptionEnds> subscription_ends_;
   TopicTable publishers_{options_.limits.max_locations / 2};
 

@@ -89,14 +89,14 @@ std::shared_ptr<PublisherCore> PublisherCore::Make(std::shared_ptr<RecipientsCor
                                                    const absl::Status& refusal) {
   std::shared_ptr<PublisherCore> core(new PublisherCore(std::move(to), options, refusal));
   if (core->to_ == nullptr) return core;
-  core->carrier_ = core->env().carrier();
-  core->env().closing().OnCancel(IfAlive(core.get(), &PublisherCore::Close), core.get());
-  core->env().AddPublisher(core->incarnation_, core);
+  core->carrier_ = core->context().carrier();
+  core->context().closing().OnCancel(IfAlive(core.get(), &PublisherCore::Close), core.get());
+  core->context().AddPublisher(core->incarnation_, core);
   if (!core->check_.ok() || !core->to_->check().ok()) return core;
   const Selector& selector = core->to_->selector();
   if (selector.where().empty()) core->to_->outbox().TrackMissing();
   if (selector.under().has_value()) core->topic_ = selector.under()->text();
-  if (LocationTable::IsTopic(selector)) core->patterns_ = core->env().Patterns();
+  if (LocationTable::IsTopic(selector)) core->patterns_ = core->context().Patterns();
   core->awaits_patterns_ = core->patterns_ != nullptr;
   return core;
 }
@@ -106,14 +106,14 @@ PublisherCore::PublisherCore(std::shared_ptr<RecipientsCore> to, const Publisher
     : to_(std::move(to)),
       options_(ForRouting(options, to_.get())),
       check_(CheckPublisher(to_.get(), options, refusal)),
-      id_(options_.id == 0 && to_ != nullptr ? env().NextNumber() : options_.id),
-      incarnation_(to_ != nullptr ? env().NextNumber() : 0) {}
+      id_(options_.id == 0 && to_ != nullptr ? context().NextNumber() : options_.id),
+      incarnation_(to_ != nullptr ? context().NextNumber() : 0) {}
 
 PublisherCore::~PublisherCore() {
   if (to_ == nullptr) return;
-  env().closing().Forget(this);
-  env().RemovePublisher(incarnation_);
-  if (alarm_.has_value()) env().alarms().Cancel(*alarm_);
+  context().closing().Forget(this);
+  context().RemovePublisher(incarnation_);
+  if (alarm_.has_value()) context().alarms().Cancel(*alarm_);
   StopListing();
   for (const auto& [key, subscriber] : subscribers_) StopWaiting(*subscriber);
   for (const auto& [name, member] : members_) CloseStream(*member);
@@ -122,7 +122,7 @@ PublisherCore::~PublisherCore() {
 
 void PublisherCore::AddUnfinished(SentBy senders, UnfinishedWork& work) {
   const Lock lock(mutex_);
-  abandon_at_ = std::min<TimePoint>(abandon_at_, env().clock().Now() + kOverflowTimeoutInStop);
+  abandon_at_ = std::min<TimePoint>(abandon_at_, context().clock().Now() + kOverflowTimeoutInStop);
   work.emplace_back(
       [this, self = shared_from_this(), senders, through = sequence_ + waiting_.size()] {
         const Lock later(mutex_);
@@ -143,7 +143,7 @@ std::optional<LocalBacklog> PublisherCore::Backlog() {
 
 LocalBacklog::Left PublisherCore::LeftForOwnNode(uint64_t through) {
   const Lock lock(mutex_);
-  abandon_at_ = std::min<TimePoint>(abandon_at_, env().clock().Now() + kOverflowTimeoutInStop);
+  abandon_at_ = std::min<TimePoint>(abandon_at_, context().clock().Now() + kOverflowTimeoutInStop);
   const uint64_t last = std::min<uint64_t>(through, sequence_ + waiting_.size());
   const size_t unaddressed = last - std::min<uint64_t>(last, sequence_ - unaddressed_.size());
   LocalBacklog::Left left{.undelivered = unaddressed, .unaddressed = unaddressed > 0};
@@ -161,14 +161,14 @@ LocalBacklog::Left PublisherCore::LeftForOwnNode(uint64_t through) {
 }
 
 bool PublisherCore::IsAbandonedByStop(const Subscriber& subscriber) const {
-  return subscriber.overflow > 0 && abandon_at_ <= env().clock().Now();
+  return subscriber.overflow > 0 && abandon_at_ <= context().clock().Now();
 }
 
 bool PublisherCore::DelaysStop(Subscriber& subscriber, uint64_t through) const {
   if (IsAbandonedByStop(subscriber)) return false;
   if (subscriber.awaited == 0 || (!HasKept(subscriber) && IsAbsent(subscriber))) return false;
   const TimePoint progress = subscriber.deadline - to_->policy().deadline;
-  if (env().clock().Now() >= progress + kSubscriberTimeoutInStop) return false;
+  if (context().clock().Now() >= progress + kSubscriberTimeoutInStop) return false;
   const bool receives = !subscriber.stalled && !subscriber.ended && !subscriber.disrupted;
   for (size_t i = 0; i < subscriber.queue.size(); ++i) {
     const Pending& pending = subscriber.queue[i];
@@ -179,7 +179,7 @@ bool PublisherCore::DelaysStop(Subscriber& subscriber, uint64_t through) const {
 }
 
 TimePoint PublisherCore::Now() {
-  if (!now_.has_value()) now_ = env().clock().Now();
+  if (!now_.has_value()) now_ = context().clock().Now();
   return *now_;
 }
 
@@ -208,8 +208,8 @@ void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_rep
   }
   if (slot.is_connected() && waits_for_slow()) {
     // Under the lock no other thread can complete it, after which the slot may be gone.
-    env().OnCancel(slot, asio::cancellation_type::terminal,
-                   IfAlive(this, &PublisherCore::Cancel, std::weak_ptr(item)));
+    context().OnCancel(slot, asio::cancellation_type::terminal,
+                       IfAlive(this, &PublisherCore::Cancel, std::weak_ptr(item)));
   }
   if (!retired_.empty()) retired_.pop_back();
   waiting_.push_back(item);
@@ -283,7 +283,7 @@ void PublisherCore::Pump(Lock& lock) {
   const auto streams = [](const auto& entry) { return entry.second->stream != nullptr; };
   if (self_ == nullptr && alarm_.has_value() && retired_.empty() && listing_ == nullptr &&
       std::ranges::none_of(members_, streams)) {
-    env().alarms().Cancel(*std::exchange(alarm_, std::nullopt));
+    context().alarms().Cancel(*std::exchange(alarm_, std::nullopt));
   }
   lock.unlock();
 }
@@ -312,7 +312,7 @@ void PublisherCore::Admit() {
     under_way_bytes_ += item.bytes;
     ++under_way_;
     ++stats_.published;
-    ++env().counters()[&ActorStats::gathers];
+    ++context().counters()[&ActorStats::gathers];
     item.message.publication = {
         .publisher = id_, .incarnation = incarnation_, .sequence = ++sequence_};
     item.message.for_all = !grouped();
@@ -411,7 +411,7 @@ bool PublisherCore::UpdateAudience() {
     for (const CandidatePtr& target : *audience_) FollowReregistration(target);
     RemoveIdleSubscribers();
   }
-  if (audience_->size() > env().limits().max_targets) return true;
+  if (audience_->size() > context().limits().max_targets) return true;
   for (const CandidatePtr& target : *audience_) addressed_.push_back(SubscriberOf(target));
   // Another sender of this node may have found these closed before this publisher knew them.
   for (const CandidatePtr& target : moving) SubscriberOf(target);
@@ -426,7 +426,7 @@ void PublisherCore::UpdateDeclared() {
   for (const Name& actor : to_->outbox().Subscribed()) {
     // An actor below the path is an ordinary subscriber, and must not get a second copy.
     if (selector.under()->Contains(actor) || selector.except().contains(actor)) continue;
-    declared_.emplace(actor, std::make_shared<Candidate>(Entry{.name = actor}, env().self()));
+    declared_.emplace(actor, std::make_shared<Candidate>(Entry{.name = actor}, context().self()));
   }
 }
 
@@ -457,7 +457,7 @@ void PublisherCore::UpdateVanished() {
     subscriber->expected = subscriber->expected && !subscriber->evicted &&
                            selector.where().empty() &&
                            !(subscriber->target->single_use && subscriber->target->draining) &&
-                           vanished_.size() < env().limits().max_targets &&
+                           vanished_.size() < context().limits().max_targets &&
                            (!InGroup(*subscriber->target) || subscriber->by_name != nullptr ||
                             served.emplace(GroupOf(key.first, segments)).second);
     // A group's expected subscriber stays until the audience has another one. The watch may already
@@ -522,7 +522,7 @@ void PublisherCore::CheckHost(Subscriber& subscriber) {
 bool PublisherCore::IsAbsent(const Subscriber& subscriber) const {
   if (!subscriber.stalled) return false;
   if (subscriber.by_name != nullptr) {
-    return subscriber.host_failed <= env().clock().Now() &&
+    return subscriber.host_failed <= context().clock().Now() &&
            HostHealth(*subscriber.by_name, subscriber.target->target.name) != MemberHealth::kUp;
   }
   const auto& health = subscriber.member->health;
@@ -679,7 +679,7 @@ void PublisherCore::Settle(Pending pending, const CandidatePtr& target,
   // A message has arrived if its handler has failed, or if the subscriber has none for its type.
   if (pending.promised && !status.ok() && DeliveryOf(status) != Delivery::kExecuted &&
       !absl::IsUnimplemented(status)) {
-    ++env().lost_publications();
+    ++context().lost_publications();
   }
   Release(*pending.item);
 }
@@ -715,7 +715,7 @@ void PublisherCore::Finish(const ItemPtr& item) {
 
 void PublisherCore::Complete(Item& item) const {
   const auto complete = [this](auto completion, auto result) {
-    to_ != nullptr ? env().Complete(std::move(completion), std::move(result))
+    to_ != nullptr ? context().Complete(std::move(completion), std::move(result))
                    : completion(std::move(result));
   };
   if (item.with_status && item.exceptions.empty()) {
@@ -771,8 +771,8 @@ void PublisherCore::Cancel(const std::weak_ptr<Item>& which) {
 
 void PublisherCore::WakeAt(TimePoint at) {
   if (alarm_.has_value() && alarm_->first <= at) return;
-  if (alarm_.has_value()) env().alarms().Cancel(*alarm_);
-  alarm_ = env().alarms().At(at, IfAlive(this, &PublisherCore::OnAlarm));
+  if (alarm_.has_value()) context().alarms().Cancel(*alarm_);
+  alarm_ = context().alarms().At(at, IfAlive(this, &PublisherCore::OnAlarm));
 }
 
 void PublisherCore::OnAlarm() {
@@ -839,7 +839,7 @@ void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
     refused = NotSent(absl::InvalidArgumentError("report: it belongs to another publisher"));
   }
   if (to_ == nullptr) return completion(std::move(refused));
-  if (!refused.ok()) return env().Complete(std::move(completion), std::move(refused));
+  if (!refused.ok()) return context().Complete(std::move(completion), std::move(refused));
 
   std::vector<Name> names;
   std::vector<Target> declared;
@@ -847,8 +847,8 @@ void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
     failure.target.member.empty() ? declared.push_back(failure.target)
                                   : names.push_back(failure.target.name);
   }
-  auto those = RecipientsCore::Make(env().shared_from_this(), Selector::Of(names), Routing::All(),
-                                    to_->policy(), to_->from());
+  auto those = RecipientsCore::Make(context().shared_from_this(), Selector::Of(names),
+                                    Routing::All(), to_->policy(), to_->from());
   if (!those->check().ok()) {
     // Use the whole topic, because a selector takes fewer names. Its list lacks the patterns.
     those = to_;
@@ -881,8 +881,8 @@ void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
     return std::move(report);
   };
   const auto cancellation = std::make_shared<Cancellation>();
-  env().OnCancel(completion.cancellation_slot(), asio::cancellation_type::terminal,
-                 [cancellation] { cancellation->Cancel(absl::CancelledError("cancelled")); });
+  context().OnCancel(completion.cancellation_slot(), asio::cancellation_type::terminal,
+                     [cancellation] { cancellation->Cancel(absl::CancelledError("cancelled")); });
   const auto shared = std::make_shared<const EncodedMessage>(std::move(message));
   auto gathered = [self = shared_from_this(), shared, declared, cancellation,
                    update = std::move(update),

@@ -190,7 +190,7 @@ class PublisherCore final : public StoppingPublisher,
   PublisherCore(std::shared_ptr<RecipientsCore> to, const PublisherOptions& options,
                 const absl::Status& refusal);
 
-  RecipientsContext& env() const { return to_->env(); }
+  RecipientsContext& context() const { return to_->context(); }
   bool waits_for_slow() const { return options_.slow == PublisherOptions::Slow::kWaitFor; }
   bool grouped() const { return to_->routing().mode() == Routing::Mode::kOnePerNextSegment; }
   // Whether publications and stops wait for the return of this vanished subscriber, for its group's
@@ -209,7 +209,7 @@ class PublisherCore final : public StoppingPublisher,
     CallPolicy policy = to_->policy();
     // The directory may report a marker before the membership reports its host.
     policy.wait_for_holder |= policy.hand_over.count() > 0;
-    return RecipientsCore::Make(env().shared_from_this(), actor.text(), policy, to_->from());
+    return RecipientsCore::Make(context().shared_from_this(), actor.text(), policy, to_->from());
   }
   // The same publication, without a copy of its body.
   static EncodedMessage SameAs(const std::shared_ptr<const EncodedMessage>& message) {

@@ -31,7 +31,7 @@ const PublisherCore::SubscriberPtr& PublisherCore::SubscriberOf(const CandidateP
     MemberPtr& member = members_[target->target.member];
     if (member == nullptr) {
       const std::string& name = target->target.member;
-      member = std::make_shared<Member>(Member{name, env().locations().HealthOf(name)});
+      member = std::make_shared<Member>(Member{name, context().locations().HealthOf(name)});
     }
     ++member->subscribers;
     subscriber = std::make_shared<Subscriber>(Subscriber{.target = target, .member = member.get()});
@@ -199,7 +199,7 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
   Attempts& attempts = subscriber.attempts;
   Outbox& outbox = OutboxOf(subscriber);
   if (IsNoSuchTarget(failure)) {
-    ++env().counters()[&ActorStats::refreshed];
+    ++context().counters()[&ActorStats::refreshed];
     outbox.Failed(*subscriber.target, failure);
     return Relocate(failed, failure);
   }
@@ -265,7 +265,7 @@ void PublisherCore::StopWaiting(Subscriber& subscriber) {
   if (subscriber.ticket != nullptr)
     OutboxOf(subscriber).Withdraw(*std::exchange(subscriber.ticket, nullptr));
   if (subscriber.place != nullptr)
-    env().room_queues().Leave(*std::exchange(subscriber.place, nullptr));
+    context().room_queues().Leave(*std::exchange(subscriber.place, nullptr));
   ++subscriber.waits;
 }
 
@@ -304,8 +304,8 @@ bool PublisherCore::AwaitRoom(const SubscriberPtr& subscriber, const absl::Statu
   place->key = {target.target.member, mailbox ? target.mailbox : RoomQueues::kConnection};
   place->rejection = failure;
   subscriber->attempts.Failed(Delivery::kRejected);
-  env().room_queues().Join(*place, Now(),
-                           IfAlive(this, &PublisherCore::OnRoom, subscriber, subscriber->waits));
+  context().room_queues().Join(
+      *place, Now(), IfAlive(this, &PublisherCore::OnRoom, subscriber, subscriber->waits));
   return true;
 }
 
@@ -314,14 +314,14 @@ bool PublisherCore::QueueBehindOthers(const SubscriberPtr& subscriber) {
     return false;
   const Candidate& target = *subscriber->target;
   return AwaitRoom(subscriber,
-                   env().room_queues().Obstacle({target.target.member, target.mailbox}));
+                   context().room_queues().Obstacle({target.target.member, target.mailbox}));
 }
 
 void PublisherCore::OnRoom(const SubscriberPtr& subscriber, uint64_t number, Duration round_trip) {
   Lock lock(mutex_);
   // Skip a retry that would expire in flight, because its outcome would be unknown.
   if (subscriber->waits == number && Now() + 2 * round_trip < subscriber->deadline) {
-    ++env().counters()[&ActorStats::retries];
+    ++context().counters()[&ActorStats::retries];
     subscriber->place->retried = Now();
     MarkReady(subscriber);
   }
@@ -451,7 +451,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   const bool needs_connection = !refused && (IsDisconnected(why) || absl::IsNotFound(why));
   Wait(gone, {.kind = needs_successor || needs_connection ? NextStep::kSleep : NextStep::kWait},
        why, seen);
-  if (needs_connection) env().locations().WhenConnected(target.member);
+  if (needs_connection) context().locations().WhenConnected(target.member);
 }
 
 bool PublisherCore::HasKept(Subscriber& subscriber) {
@@ -488,7 +488,7 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
     while (HasKept(*subscriber)) Abandon(subscriber, *FirstAwaited(*subscriber), why);
   }
   if (subscriber->awaited > 0 && subscriber->deadline <= Now()) {
-    ++env().counters()[&ActorStats::verbs_expired];
+    ++context().counters()[&ActorStats::verbs_expired];
     Abandon(subscriber, *FirstAwaited(*subscriber),
             subscriber->awaits_room()
                 ? subscriber->place->rejection

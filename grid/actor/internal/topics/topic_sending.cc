@@ -105,7 +105,8 @@ void PublisherCore::Send(const MemberPtr& member) {
       const bool waits =
           one->ticket != nullptr || one->awaits_room() || one->held_until.has_value();
       if (waits || one->sent == one->queue.size()) continue;
-      if (env().room_queues().empty() || !QueueBehindOthers(one)) ready.push_back(std::move(one));
+      if (context().room_queues().empty() || !QueueBehindOthers(one))
+        ready.push_back(std::move(one));
     }
     member->ready.clear();
     member->used = Now();
@@ -126,7 +127,7 @@ bool PublisherCore::IsBusy(Member& member, const Subscribers& ready) {
   for (const SubscriberPtr& subscriber : ready) {
     if (subscriber->by_name != nullptr) continue;
     if (subscriber->queue.size() >= kBurst && !subscriber->target->here &&
-        env().topic_streams() < kMostStreamsForBursts)
+        context().topic_streams() < kMostStreamsForBursts)
       return true;
     if (subscriber->single != nullptr) continue;
     publications = std::max(publications, subscriber->queue.size());
@@ -156,7 +157,8 @@ void PublisherCore::SendSingly(Member& member, const Subscribers& ready) {
       continue;
     }
     Pending& first = subscriber->queue.front();
-    if (first.call == 0 && to_->policy().deduplicate.count() > 0) first.call = env().NextNumber();
+    if (first.call == 0 && to_->policy().deduplicate.count() > 0)
+      first.call = context().NextNumber();
     ++member.deliveries;
     if (ready.size() == 1 ||
         (ready.size() <= kFewSubscribers && first.item->bytes <= kSmallBytes)) {
@@ -346,7 +348,7 @@ void PublisherCore::Open(const MemberPtr& member) {
     if (carrier_ == nullptr || member->subscribers == 0) return;
     if (stream == nullptr) return OnStreamEnd(*member, status);
     member->stream = stream;
-    ++env().topic_streams();
+    ++context().topic_streams();
     member->interceptor = interceptor;
     WakeAt(Now() + kIdleStream);
     lock.unlock();
@@ -478,7 +480,7 @@ void PublisherCore::OnStreamEnd(Member& member, const absl::Status& why) {
   const bool left = absl::IsNotFound(why) && DeliveryOf(why) == Delivery::kNotSent;
   const bool refused = !member.open && !why.ok() && !IsUnreachable(why) && !left;
   member.next_open = Now() + (refused ? kReopenAfterRefusal : kReopenAfterLoss);
-  if (std::exchange(member.stream, nullptr) != nullptr) --env().topic_streams();
+  if (std::exchange(member.stream, nullptr) != nullptr) --context().topic_streams();
   if (member.interceptor != nullptr)
     unlocked_.push_back([ended = std::move(member.interceptor)] {});
   member.open = member.writing = false;

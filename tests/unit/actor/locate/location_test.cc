@@ -109,7 +109,7 @@ TEST_F(LocationTest, HandlesOfOneSelectorShareAWatch_WhichEndsAMinuteAfterTheLas
 TEST_F(LocationTest, AListThatBecomesIncompleteAfterItsCheckIsNotSelected) {
   const auto held = RegisterMany(2);
   const auto sender =
-      internal::RecipientsCore::Make(env_, Under("r/k"), Routing::All(), {}, std::nullopt);
+      internal::RecipientsCore::Make(context_, Under("r/k"), Routing::All(), {}, std::nullopt);
   internal::Location& location = sender->outbox();
   location.Refresh(nullptr);
   ASSERT_TRUE(Run([&] { return location.HasAll(); }, seconds(1)));
@@ -122,9 +122,9 @@ TEST_F(LocationTest, AListThatBecomesIncompleteAfterItsCheckIsNotSelected) {
 
 TEST_F(LocationTest, AClosedLocationKeepsNoCallbackOfARefresh) {
   const auto sender =
-      internal::RecipientsCore::Make(env_, Under("r/k"), Routing::All(), {}, std::nullopt);
+      internal::RecipientsCore::Make(context_, Under("r/k"), Routing::All(), {}, std::nullopt);
   internal::Location& location = sender->outbox();
-  env_->Close();
+  context_->Close();
   const auto captured = std::make_shared<int>();
   location.Refresh([captured](const absl::Status&) { ADD_FAILURE() << "it is closed"; });
   EXPECT_EQ(captured.use_count(), 1);
@@ -316,7 +316,7 @@ TEST_F(LocationTest, AGroupPassesOverAllWorkersOfAFailedMember) {
   MembershipView view;
   view.members.emplace_back().name = "suspect";
   view.members.back().state = MemberState::kSuspect;
-  env_->locations().SetMembers(view);
+  context_->locations().SetMembers(view);
   std::map<std::string, int> attempts;
   post_->script = [&](const FakeCarrier::Sent& sent) -> LetterOutcome {
     ++attempts[sent.target.member];

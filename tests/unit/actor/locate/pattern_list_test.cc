@@ -118,13 +118,13 @@ class PatternListTest : public RecipientsTest {
     return options;
   }
   void Use(std::unique_ptr<Directory> directory) {
-    env_->Close();
+    context_->Close();
     directories_["self"] = std::move(directory);
     Open({});
     post_->script = [](const FakeCarrier::Sent&) { return LetterOutcome(Buffer()); };
   }
   Recipients Topic() {
-    return Recipients(RecipientsCore::Make(env_, Selector::Under(*Path::Parse("r/k")),
+    return Recipients(RecipientsCore::Make(context_, Selector::Under(*Path::Parse("r/k")),
                                            Routing::All(), {}, std::nullopt));
   }
   // Returns the number of subscribers that were reached.
@@ -136,7 +136,7 @@ class PatternListTest : public RecipientsTest {
     return report.value()->reached.size();
   }
   void FollowTopic() {
-    env_->locations().Of(Selector::Under(*Path::Parse("r/k")))->Follow();
+    context_->locations().Of(Selector::Under(*Path::Parse("r/k")))->Follow();
     RunFor(seconds(1));
   }
 
@@ -201,7 +201,7 @@ TEST_F(PatternListTest, RefusedWatchWarnsOnlyAtTheFirstPublicationWhichFindsTheP
       Register("m1", "grid-patterns/r/1", Holding::kShared, {{kPattern, "r/**"}});
   EXPECT_EQ(Publish().value(), 1u);
   EXPECT_THAT(log_->Text(), ::testing::HasSubstr("wildcard"));
-  env_->Close();
+  context_->Close();
   directories_.clear();
   testing::Drain(io_);
 }

@@ -186,7 +186,7 @@ TEST_F(CallEndTest, AHandleMayOutliveTheSystem) {
   testing::Probe<Called> under_way("under way");
   to.Call(kAddNumber, 1, under_way.Handler());
   ASSERT_EQ(post_->open(), 1u);
-  env_->Close();
+  context_->Close();
   EXPECT_TRUE(absl::IsCancelled(under_way.value().status())) << under_way.value().status();
   EXPECT_EQ(DeliveryOf(under_way.value().status()), Delivery::kMaybeExecuted);
   EXPECT_TRUE(post_->sent[0].cancelled);

@@ -216,15 +216,15 @@ TEST_F(CallTest, ASendThatNobodyWaitsFor_GoesIntoItsBoxWhereThatIsHere_InTurn) {
   EXPECT_TRUE(post_->asked_for_boxes.empty());
   post_->sent.clear();
 
-  const uint64_t sends = env_->counters().Sum(&ActorStats::sends);
+  const uint64_t sends = context_->counters().Sum(&ActorStats::sends);
   for (int i = 0; i < 6; ++i) EXPECT_TRUE(Send(to).ok());
   EXPECT_EQ(box->notes.size(), 2u);
   const auto brought = [](const char* first, const char* second) {
     return std::vector<std::string>{first, second, first, second};
   };
   EXPECT_THAT(post_->Names(), AnyOf(brought("r/k/1", "r/k/2"), brought("r/k/2", "r/k/1")));
-  EXPECT_EQ(env_->counters().Sum(&ActorStats::sends), sends + 6);
-  EXPECT_EQ(env_->counters().Sum(&ActorStats::under_way), 0u);
+  EXPECT_EQ(context_->counters().Sum(&ActorStats::sends), sends + 6);
+  EXPECT_EQ(context_->counters().Sum(&ActorStats::under_way), 0u);
   // Boxes of our own process alone are asked for, and once.
   EXPECT_THAT(post_->asked_for_boxes, UnorderedElementsAre("r/k/0", "r/k/1"));
 
@@ -246,7 +246,7 @@ TEST_F(CallTest, ASendThatNobodyWaitsFor_GoesIntoItsBoxWhereThatIsHere_InTurn) {
     EXPECT_EQ(box->notes.size(), 3u) << policy;
   }
 
-  env_->Close();
+  context_->Close();
   const absl::Status closed = Send(to);
   EXPECT_EQ(closed.code(), absl::StatusCode::kFailedPrecondition) << closed;
   EXPECT_EQ(box->notes.size(), 3u);

@@ -105,7 +105,7 @@ TEST_F(GatherEndTest, TheSystemStops) {
   const auto held = RegisterRing(2);
   Gathering<int64_t> gathering = To(Under("r/k"), Routing::All()).Gather(kAddNumber, 1);
   ASSERT_TRUE(Run([&] { return post_->open() == 2; }, seconds(1)));
-  env_->Close();
+  context_->Close();
   for (int i = 0; i < 2; ++i) {
     const auto next = Next(gathering);
     ASSERT_TRUE(next.ok() && next->has_value());
@@ -134,8 +134,8 @@ TEST_F(GatherEndTest, ALostMessageEndsItsTargets) {
 
 // The caller's cancellation may come from another thread before the verb has begun.
 TEST_F(GatherEndTest, WhatWasEndedBeforeItBegins_IsNeverUnderWay) {
-  const auto core = internal::RecipientsCore::Make(env_, Under("r/k"), Routing::All(), CallPolicy(),
-                                                   std::nullopt);
+  const auto core = internal::RecipientsCore::Make(context_, Under("r/k"), Routing::All(),
+                                                   CallPolicy(), std::nullopt);
   size_t completed = 0;
   const auto gather = std::make_shared<internal::GatherOperation>(
       core, internal::EncodedMessage{.type = "test.add"},

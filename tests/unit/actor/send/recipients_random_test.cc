@@ -116,7 +116,7 @@ TEST_F(RecipientsRandomTest, EachVerbCompletesOnce_NoneIsDeliveredMoreOftenThanI
       if (random.OneIn(8) && !gatherings.empty()) gatherings.pop_back();
     }
     if (random.OneIn(2)) RunFor(seconds(10));
-    env_->Close();
+    context_->Close();
     gatherings.clear();
     RunFor(seconds(10));
     for (int64_t number = 0; number < kVerbs; ++number) {

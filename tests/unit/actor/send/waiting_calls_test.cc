@@ -199,7 +199,7 @@ TEST_F(WaitingCallsTest, CancellingAndClosingEndTheWaiting_NotSent) {
   EXPECT_TRUE(absl::IsCancelled(cancelled.value().status()));
   EXPECT_EQ(DeliveryOf(cancelled.value().status()), Delivery::kNotSent);
   EXPECT_EQ(counters().waiting_calls, 3u);
-  env_->Close();
+  context_->Close();
   for (const auto& call : calls) {
     ASSERT_TRUE(call->done());
     EXPECT_EQ(DeliveryOf(call->value().status()), Delivery::kNotSent) << call->value().status();
@@ -258,21 +258,22 @@ TEST_F(WaitingCallsTest, ARefusedWatch_IsNotAskedForAgainByWhoeverWaits) {
   absl::StatusOr<Watcher> other = theirs->Watch(Under("r/other"));
   ASSERT_TRUE(other.ok());
   RunFor(milliseconds(1));
-  const auto env = std::make_shared<internal::RecipientsContext>(internal::RecipientsContextOptions{
-      .post = post_, .directory = ours.get(), .io = &io_, .clock = clock_, .seed = 1});
-  const Recipients to(internal::RecipientsCore::Make(env, Under("r/k"), Routing::Random(),
+  const auto context =
+      std::make_shared<internal::RecipientsContext>(internal::RecipientsContextOptions{
+          .post = post_, .directory = ours.get(), .io = &io_, .clock = clock_, .seed = 1});
+  const Recipients to(internal::RecipientsCore::Make(context, Under("r/k"), Routing::Random(),
                                                      P("wait=on"), std::nullopt));
   post_->script = AnswerOne();
   auto calls = CallMany(to, 5);
   RunFor(seconds(10));
-  EXPECT_EQ(env->counters()[&ActorStats::waiting_calls], 5u);
+  EXPECT_EQ(context->counters()[&ActorStats::waiting_calls], 5u);
   EXPECT_LE(table.Stats().watch_limit, 5u);
-  EXPECT_LE(env->counters()[&ActorStats::resolved], 120u);
+  EXPECT_LE(context->counters()[&ActorStats::resolved], 120u);
   testing::Probe<absl::StatusOr<Registration>> held("Register");
   theirs->Register(N("r/k/1"), Holding::kExclusive, {}, milliseconds(0), held.Handler());
   RunFor(seconds(2));
   for (const auto& call : calls) EXPECT_TRUE(call->done() && call->value().ok());
-  env->Close();
+  context->Close();
   other->Close();
   held.value() = absl::CancelledError("given back");
   RunFor(milliseconds(10));
@@ -351,7 +352,7 @@ TEST_F(WaitingCallsTest, DirectoryThatWaitsForClaims_IsNotTakenForEmpty) {
     options.seed = 1;
     directories_[member] = *MakeDirectory(options, (*server)->Backend(io_, member));
   };
-  env_->Close();
+  context_->Close();
   join("self");
   Open({});
   post_->script = AnswerOne();

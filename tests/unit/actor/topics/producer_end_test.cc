@@ -107,7 +107,7 @@ TEST_F(ProducerEndTest, MayOutliveTheSystem) {
   Make();
   Produce(0);
   ASSERT_TRUE(Run([&] { return post_->open() == 1; }, seconds(1)));
-  env_->Close();
+  context_->Close();
   ASSERT_TRUE(Run([&] { return !outcomes_[0].empty(); }, seconds(1)));
   EXPECT_TRUE(absl::IsCancelled(Outcome(0))) << Outcome(0);
   Produce(1);

@@ -180,7 +180,7 @@ TEST_F(PublisherOrderTest, WhenTheSystemEnds_SoDoesWhatIsPublished) {
   publisher.Publish(kNote, 1, first.Handler());
   publisher.Publish(kNote, 2, second.Handler());
   ASSERT_TRUE(Run([&] { return post_->open() == 1; }, seconds(1)));
-  env_->Close();
+  context_->Close();
   testing::Drain(io_);
   ASSERT_TRUE(first.done() && second.done());
   EXPECT_TRUE(absl::IsCancelled(first.value()->failed[0].status));
