@@ -3,19 +3,11 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/kind_starter.h"
-#include "handlers/delivery.h"
 
 namespace grid {
-namespace {
-
-absl::Status SystemDestroyedError() {
-  return WithDelivery(absl::FailedPreconditionError("the actor system was stopped"),
-                      Delivery::kNotSent);
-}
-
-}  // namespace
 
 absl::Status ActorSystemOptions::Check() const {
   if (io == nullptr) return absl::InvalidArgumentError("ActorSystemOptions::io must be set");
@@ -81,7 +73,7 @@ void ActorSystem::BeginStart(const std::shared_ptr<internal::SystemCore>& core, 
                              ActorFactory factory, const ActorOptions& options,
                              Completion<absl::StatusOr<ActorHandle>> completion) {
   const internal::CallGate::Pass pass(core->entry_gate());
-  if (!pass) return completion.Post(SystemDestroyedError());
+  if (!pass) return completion.Post(internal::SystemStoppedError());
   core->Start(name, std::move(factory), options, std::move(completion));
 }
 
@@ -89,14 +81,14 @@ void ActorSystem::BeginOpen(const std::shared_ptr<internal::SystemCore>& core, c
                             const ActorOptions& options,
                             Completion<absl::StatusOr<Mailbox>> completion) {
   const internal::CallGate::Pass pass(core->entry_gate());
-  if (!pass) return completion.Post(SystemDestroyedError());
+  if (!pass) return completion.Post(internal::SystemStoppedError());
   core->OpenMailbox(name, options, std::move(completion));
 }
 
 void ActorSystem::BeginStop(const std::shared_ptr<internal::SystemCore>& core,
                             Completion<absl::Status> completion) {
   const internal::CallGate::Pass pass(core->entry_gate());
-  if (!pass) return completion.Post(SystemDestroyedError());
+  if (!pass) return completion.Post(internal::SystemStoppedError());
   core->Stop(std::move(completion));
 }
 

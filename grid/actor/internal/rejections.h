@@ -5,8 +5,13 @@
 #include "absl/status/status.h"
 #include "absl/strings/cord.h"
 #include "absl/strings/string_view.h"
+#include "handlers/delivery.h"
 
 namespace grid::internal {
+
+inline absl::Status SystemStoppedError() {
+  return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
+}
 
 // In each rejection by a full mailbox. Senders look for this text, because all releases send it.
 inline constexpr absl::string_view kMailboxIsFull = ": the mailbox is full";

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/send/message_operation.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/thread_number.h"
@@ -49,9 +50,7 @@ absl::Status OperationsInFlight::Add(std::shared_ptr<MessageOperation> operation
                             "too many calls in flight: the limit max_calls is ", most)),
                         Delivery::kRejected);
   }
-  if (shard.carrier == nullptr || added.finished_) {
-    return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
-  }
+  if (shard.carrier == nullptr || added.finished_) return SystemStoppedError();
   --shard.permits;
   ++table_->counters().Part(&ActorStats::under_way, added.shard_);
   if (auto* const threads = actor_threads_.load(); threads != nullptr) [[unlikely]] {

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/internal/send/forwarding.h"
 #include "grid/actor/internal/topic_filter.h"
@@ -112,9 +113,7 @@ void Router::Close() {
 
 absl::StatusOr<Connection> Router::To(const std::string& member) const {
   std::shared_lock lock(mutex_);
-  if (closed_) {
-    return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
-  }
+  if (closed_) return SystemStoppedError();
   return manager_.Connection(member);
 }
 

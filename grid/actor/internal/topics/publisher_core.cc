@@ -5,6 +5,7 @@
 #include <set>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/topic_filter.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/invariant.h"
@@ -76,10 +77,6 @@ absl::Status AbsentError(const Target& target, bool queued) {
   return WithDelivery(absl::UnavailableError(absl::StrCat("the member of ", target.ToString(),
                                                           " does not respond; ", fate)),
                       queued ? Delivery::kMaybeExecuted : Delivery::kNotSent);
-}
-
-absl::Status StoppedSystem() {
-  return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
 }
 
 }  // namespace
@@ -201,7 +198,7 @@ void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_rep
   item->refused = Check(item->message);
   if (!item->refused.ok()) return Complete(*item);
   Lock lock(mutex_);
-  item->refused = carrier_ != nullptr ? CheckRoom(item->bytes) : StoppedSystem();
+  item->refused = carrier_ != nullptr ? CheckRoom(item->bytes) : SystemStoppedError();
   if (!item->refused.ok()) {
     lock.unlock();
     return Complete(*item);
@@ -817,7 +814,7 @@ void PublisherCore::Close() {
   StopListing();
   for (const ItemPtr& item : std::exchange(unaddressed_, {})) Refuse(item, NotSent(why));
   for (const ItemPtr& item : std::exchange(waiting_, {})) {
-    item->refused = StoppedSystem();
+    item->refused = SystemStoppedError();
     finished_.push_back(item);
   }
   waiting_bytes_ = 0;
