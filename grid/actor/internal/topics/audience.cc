@@ -1,0 +1,94 @@
+#include "grid/actor/internal/topics/audience.h"
+
+#include <algorithm>
+
+#include "grid/actor/internal/topic_filter.h"
+#include "grid/base/invariant.h"
+
+namespace grid::internal {
+
+void Audience::Start() {
+  const Selector& selector = to_->selector();
+  if (selector.where().empty()) to_->outbox().TrackMissing();
+  if (selector.under().has_value()) topic_ = selector.under()->text();
+  if (LocationTable::IsTopic(selector)) patterns_ = to_->context().Patterns();
+  awaits_patterns_ = patterns_ != nullptr;
+}
+
+void Audience::BeginListing(uint64_t first, uint64_t last,
+                            absl::FunctionRef<Outbox::Resume(Listing)> resume) {
+  GRID_INVARIANT(!is_listing() && (first > listed_through_ || awaits_patterns_));
+  if (first > listed_through_) {
+    listing_at_ = &to_->outbox();
+    listing_ = to_->WhenListed(resume({.through = last, .of_patterns = false}));
+  } else {
+    listing_at_ = patterns_.get();
+    listing_ = patterns_->WhenListed(to_->policy(), /*look_up=*/false, kPatternsPath,
+                                     resume({.through = listed_through_, .of_patterns = true}));
+  }
+}
+
+bool Audience::OnListed(Listing listing, const absl::Status& listed) {
+  StopListing();
+  // Go on without patterns if this node may read only its topics. The watch logs that refusal.
+  if (listing.of_patterns && (listed.ok() || absl::IsPermissionDenied(listed))) {
+    awaits_patterns_ = false;
+    return true;
+  }
+  if (!listed.ok()) return false;
+  to_->SetListed();
+  listed_through_ = std::max(listed_through_, listing.through);
+  return true;
+}
+
+void Audience::StopListing() {
+  if (listing_ != nullptr) listing_at_->Withdraw(*std::exchange(listing_, nullptr));
+}
+
+Audience::Change Audience::Update(std::vector<CandidatePtr>& moving) {
+  if (patterns_ != nullptr && patterns_version_ != patterns_->version()) UpdateMatches();
+  const uint64_t version = to_->outbox().version();
+  const bool changed = version_ != version || !targets_;
+  if (!changed && to_->routing().mode() == Routing::Mode::kAll) return Change::kNone;
+  std::optional<std::vector<CandidatePtr>> selected = to_->Select(changed ? &moving : nullptr);
+  if (!selected.has_value()) return Change::kIncomplete;
+  version_ = version;
+  if (changed) UpdateDeclared();
+  for (const auto& [name, target] : declared_) selected->push_back(target);
+  selected->insert(selected->end(), matches_.selected.begin(), matches_.selected.end());
+  if (changed) moving.insert(moving.end(), matches_.moving.begin(), matches_.moving.end());
+  targets_ = std::make_shared<const std::vector<CandidatePtr>>(*std::move(selected));
+  return changed ? Change::kRelisted : Change::kRotated;
+}
+
+void Audience::UpdateMatches() {
+  patterns_version_ = patterns_->version();
+  PatternMatch matches = patterns_->Match(topic_);
+  const auto excepted = [this](const CandidatePtr& one) {
+    return to_->selector().except().contains(one->target.name);
+  };
+  std::erase_if(matches.selected, excepted);
+  std::erase_if(matches.moving, excepted);
+  if (matches != matches_) targets_ = nullptr;
+  matches_ = std::move(matches);
+}
+
+void Audience::UpdateDeclared() {
+  const Selector& selector = to_->selector();
+  if (!selector.under().has_value() || !selector.where().empty()) return;
+  declared_.clear();
+  for (const Name& actor : to_->outbox().Subscribed()) {
+    // An actor below the path is an ordinary subscriber, and must not get a second copy.
+    if (selector.under()->Contains(actor) || selector.except().contains(actor)) continue;
+    declared_.emplace(actor,
+                      std::make_shared<Candidate>(Entry{.name = actor}, to_->context().self()));
+  }
+}
+
+void Audience::Reset() {
+  targets_ = nullptr;
+  matches_ = {};
+  patterns_version_ = 0;
+}
+
+}  // namespace grid::internal

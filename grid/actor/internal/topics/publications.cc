@@ -1,0 +1,198 @@
+#include "grid/actor/internal/topics/publications.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/internal/rejections.h"
+#include "grid/actor/internal/topics/topic_protocol.h"
+#include "grid/base/invariant.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+namespace {
+
+// Beyond this, a publication waits although fewer than max_under_way are in flight.
+constexpr size_t kMaxBytesUnderWay = size_t{4} << 20;
+// For larger messages an allocation does not matter.
+constexpr size_t kMaxRetiredBytes = 1024;
+
+}  // namespace
+
+void TopicItem::Complete(RecipientsContext* context) {
+  const auto complete = [context](auto completion, auto result) {
+    if (context == nullptr) return completion(std::move(result));
+    context->Complete(std::move(completion), std::move(result));
+  };
+  if (with_status && exceptions.empty()) {
+    return complete(std::move(with_status), refused);
+  }
+  if (!refused.ok()) {
+    return complete(std::move(with_report), absl::StatusOr<PublishReport>(refused));
+  }
+  PublishReport report{.publication = *message.publication, .reached = {}};
+  report.reached.reserve(audience->size());
+  std::sort(exceptions.begin(), exceptions.end(),
+            [](const auto& a, const auto& b) { return a.index < b.index; });
+  auto exception = exceptions.begin();
+  for (size_t i = 0; i < audience->size(); ++i) {
+    if (exception == exceptions.end() || exception->index != i) {
+      report.reached.push_back((*audience)[i]->target);
+      continue;
+    }
+    const auto& [index, target, status] = *exception++;
+    if (target == nullptr) continue;
+    if (status.ok()) {
+      report.reached.push_back(target->target);
+    } else {
+      report.failed.push_back({.target = target->target, .status = status});
+    }
+  }
+  if (with_status) return complete(std::move(with_status), report.status());
+  complete(std::move(with_report), absl::StatusOr<PublishReport>(std::move(report)));
+}
+
+bool Publications::HasWindow(size_t subscribers) const {
+  if (in_flight_ == 0) return true;
+  if (!waits_for_slow()) return in_flight_ < options_.max_queue;
+  return in_flight_ < options_.max_under_way && in_flight_bytes_ < kMaxBytesUnderWay &&
+         (in_flight_ + 1) * subscribers <= kMaxDeliveriesInFlight;
+}
+
+absl::Status Publications::Add(const TopicItemPtr& item, size_t subscribers) {
+  const bool starts = waiting_.empty() && HasWindow(subscribers);
+  if (!starts && (!waits_for_slow() || waiting_.size() >= options_.max_queue ||
+                  (!waiting_.empty() && waiting_bytes_ + item->bytes > options_.max_queue_bytes))) {
+    ++stats_.queue_limit;
+    return WithDelivery(
+        absl::ResourceExhaustedError(absl::StrCat(
+            "too many publications are waiting: the limit PublisherOptions::max_queue is ",
+            options_.max_queue, ", and max_queue_bytes is ", options_.max_queue_bytes)),
+        Delivery::kRejected);
+  }
+  if (!retired_.empty()) retired_.pop_back();
+  waiting_.push_back(item);
+  waiting_bytes_ += item->bytes;
+  return absl::OkStatus();
+}
+
+TopicItem* Publications::AdmitNext(size_t subscribers) {
+  if (waiting_.empty() || !HasWindow(subscribers)) return nullptr;
+  TopicItem& item = *waiting_.front();
+  unaddressed_.splice(unaddressed_.end(), waiting_, waiting_.begin());
+  Deduct(waiting_bytes_, item.bytes);
+  in_flight_bytes_ += item.bytes;
+  ++in_flight_;
+  ++sequence_;
+  ++stats_.published;
+  return &item;
+}
+
+void Publications::OnAddressed() {
+  GRID_INVARIANT(!unaddressed_.empty() && unaddressed_.size() <= in_flight_);
+  const TopicItemPtr& item = unaddressed_.front();
+  if (item->queues > 0) item->self = item;
+  if (item->awaited == 0) Finish(item);
+  if (item->absent > 0) OfferToPass(*item);
+  unaddressed_.pop_front();
+}
+
+void Publications::RefuseNext(absl::Status why) {
+  Refuse(unaddressed_.front(), std::move(why));
+  unaddressed_.pop_front();
+}
+
+bool Publications::Withdraw(const TopicItemPtr& item, const absl::Status& why) {
+  if (std::erase(unaddressed_, item) > 0) {
+    Refuse(item, why);
+    return true;
+  }
+  if (std::erase(waiting_, item) == 0) return false;
+  Deduct(waiting_bytes_, item->bytes);
+  item->refused = why;
+  finished_.push_back(item);
+  return true;
+}
+
+void Publications::Close(const absl::Status& why) {
+  while (!unaddressed_.empty()) RefuseNext(why);
+  for (const TopicItemPtr& item : std::exchange(waiting_, {})) {
+    item->refused = SystemStoppedError();
+    finished_.push_back(item);
+  }
+  waiting_bytes_ = 0;
+}
+
+QueuedItem Publications::Hold(QueuedItem pending) {
+  ++queued_;
+  ++pending.item->queues;
+  pending.item->awaited += !pending.reported;
+  pending.item->absent += pending.absent;
+  return pending;
+}
+
+void Publications::MarkAbsent(QueuedItem& pending) {
+  pending.item->absent += !pending.absent;
+  pending.absent = true;
+  OfferToPass(*pending.item);
+}
+
+void Publications::OfferToPass(TopicItem& item) {
+  if (item.on_absent == nullptr || item.absent != item.awaited) return;
+  absl::Status failure = absl::UnavailableError("the member of a subscriber does not respond");
+  Delivery worst = item.audience->size() > item.absent + item.exceptions.size()
+                       ? Delivery::kExecuted
+                       : Delivery::kMaybeExecuted;
+  // The decision is for the whole batch, so another subscriber's error takes precedence.
+  for (const TopicItem::Exception& exception : item.exceptions) {
+    if (exception.status.ok()) continue;
+    failure = exception.status;
+    worst = std::max(worst, DeliveryOf(failure));
+  }
+  only_absent_(item, WithDelivery(failure, worst));
+}
+
+void Publications::Report(QueuedItem& pending, const CandidatePtr& target,
+                          const absl::Status& status) {
+  GRID_INVARIANT(!pending.reported && pending.item->awaited > 0);
+  pending.reported = true;
+  if (target != nullptr) ++(status.ok() ? stats_.reached : stats_.failed);
+  TopicItem& item = *pending.item;
+  if (!status.ok() || target != (*item.audience)[pending.index]) {
+    item.exceptions.push_back({pending.index, target, status});
+  }
+  if (--item.awaited == 0) Finish(item.self);
+  if (pending.absent) --item.absent;
+  if (item.absent > 0) OfferToPass(item);
+}
+
+void Publications::Release(TopicItem& item) {
+  --queued_;
+  if (--item.queues == 0) std::exchange(item.self, nullptr);
+}
+
+void Publications::Drop(TopicItem& item) {
+  ++stats_.missed;
+  Release(item);
+}
+
+void Publications::Refuse(const TopicItemPtr& item, absl::Status why) {
+  item->refused = std::move(why);
+  ++stats_.not_published;
+  Finish(item);
+}
+
+void Publications::Finish(const TopicItemPtr& item) {
+  --in_flight_;
+  Deduct(in_flight_bytes_, item->bytes);
+  finished_.push_back(item);
+}
+
+void Publications::Retire(Finished& completed) {
+  if (completed.size() <= 1) return;
+  for (TopicItemPtr& item : completed) {
+    const bool small = item->bytes <= kMaxRetiredBytes && item->exceptions.empty();
+    if (small && retired_.size() < options_.max_under_way) retired_.push_back(std::move(item));
+  }
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,92 @@
+#include "grid/actor/internal/topics/topic_subscriber.h"
+
+#include <algorithm>
+#include <chrono>
+
+#include "grid/actor/internal/rejections.h"
+#include "grid/actor/internal/send/delivery_order.h"
+#include "handlers/delivery.h"
+
+namespace grid::internal {
+namespace {
+
+// The time in which senders learn that a member has released its names before it left.
+constexpr std::chrono::seconds kTimeToSeeRelease{2};
+
+// The health of the member that runs `actor`, as far as the handle knows.
+MemberHealth HostHealth(RecipientsCore& handle, const Name& actor) {
+  const std::vector<CandidatePtr> holders = handle.outbox().Holders(actor);
+  return holders.empty() ? MemberHealth::kUp : holders.back()->member_health();
+}
+
+// Also notes the orderly stop of the subscriber's member, of which a quiet topic gets no rejection.
+bool PatternMoves(const Candidate& target) {
+  using Fate = PatternSubscription::Fate;
+  const bool left = target.group_health != nullptr && *target.group_health == MemberHealth::kLeft;
+  if (!target.single_use && (left || target.draining)) target.pattern->Learn(Fate::kMoving);
+  return target.pattern->fate == Fate::kMoving;
+}
+
+}  // namespace
+
+// A member that is down after the beginning of its stop has usually left, and the actor is about to
+// start elsewhere. It has crashed instead if it was suspect before, or if it keeps the actor's name.
+void TopicSubscriber::CheckHost(TimePoint now) {
+  const MemberHealth host = HostHealth(*by_name, target->target.name);
+  const TimePoint failed = host == MemberHealth::kLeft ? now + kTimeToSeeRelease : now;
+  host_failed = host == MemberHealth::kUp ? TimePoint::max() : std::min(host_failed, failed);
+}
+
+bool TopicSubscriber::HasFailedHost() const {
+  if (by_name != nullptr) {
+    return host_failed <= by_name->context().clock().Now() &&
+           HostHealth(*by_name, target->target.name) != MemberHealth::kUp;
+  }
+  const auto& health = member->health;
+  return health != nullptr && health->load(std::memory_order_relaxed) != MemberHealth::kUp;
+}
+
+void TopicSubscriber::NoteFateOfPattern(const absl::Status& why, bool unsubscribed) const {
+  using Fate = PatternSubscription::Fate;
+  const auto& pattern = target->pattern;
+  if (pattern == nullptr) return;
+  const bool closed = IsClosed(why) && IsVanished(why);
+  if (unsubscribed && IsNoSuchTarget(why) && !IsVanished(why)) {
+    pattern->Learn(Fate::kUnsubscribed);
+  } else if (closed && FateOf(why) == TargetFate::kUnknown && !target->single_use) {
+    pattern->Learn(Fate::kMoving);
+  } else if (FateOf(why) != TargetFate::kRegisteredAgain &&
+             (closed || IsNoSuchTarget(why) || IsDisconnected(why) || absl::IsNotFound(why))) {
+    pattern->Learn(Fate::kCrashed);
+  }
+}
+
+bool TopicSubscriber::FitsAcrossTopics(const TopicItem* item, const PublisherOptions& options,
+                                       Publications& publications) {
+  using Fate = PatternSubscription::Fate;
+  const auto& pattern = target->pattern;
+  if (pattern == nullptr) return true;
+  const Fate fate = pattern->fate;
+  const auto& health = member->health;
+  const bool down = health != nullptr && *health == MemberHealth::kDown;
+  if (PatternMoves(*target) || (fate == Fate::kUnknown && !down)) return true;
+  const size_t more = item != nullptr ? item->bytes + sizeof(TopicItem) : 0;
+  const size_t oldest = std::max<size_t>(queue.sent(), 1);
+  while (!share.Reserve(pattern, queue.bytes() + queue.awaited() * sizeof(TopicItem), more,
+                        options.max_queue_bytes)) {
+    if (options.slow != PublisherOptions::Slow::kDropOldest || queue.size() <= oldest) return false;
+    publications.Drop(*queue.Take(oldest).item);
+  }
+  return true;
+}
+
+bool TopicSubscriber::HasDeparted(const CallPolicy& policy, TimePoint now) const {
+  const auto& pattern = target->pattern;
+  if (pattern == nullptr || PatternMoves(*target) || queue.awaited() > 0) return false;
+  const Duration expected_for =
+      std::max<Duration>(PatternSubscription::kExpectedFor, policy.deadline);
+  return pattern->fate == PatternSubscription::Fate::kUnsubscribed ||
+         pattern->unlisted_at.load() <= now - expected_for;
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,102 @@
+// TopicSubscriber, TopicMember: a publisher's records of one subscriber, and of one member that has
+// subscribers. They hold the parts that PublisherCore connects, and are guarded by its lock.
+#ifndef GRID_GRID_ACTOR_INTERNAL_TOPICS_TOPIC_SUBSCRIBER_H_
+#define GRID_GRID_ACTOR_INTERNAL_TOPICS_TOPIC_SUBSCRIBER_H_
+
+#include <atomic>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
+#include "grid/actor/internal/send/recipients_core.h"
+#include "grid/actor/internal/topics/subscriber_presence.h"
+#include "grid/actor/internal/topics/subscriber_queue.h"
+#include "grid/actor/internal/topics/topic_stream.h"
+
+namespace grid::internal {
+
+struct TopicMember;
+
+// One message that is sent without the stream, to subscribers of one member.
+struct SingleSend {
+  Cancellation cancellation;
+  CallCancellation request;  // of a SingleRequest to another member
+  size_t waiting = 0;        // subscribers
+};
+
+struct TopicSubscriber {
+  bool awaits_room() const { return place != nullptr && !place->retried.has_value(); }
+  // Whether it is stalled, and its member is suspect or down. The membership alone may still speak
+  // of the process before a restart.
+  bool IsAbsent() const { return presence.stalled() && HasFailedHost(); }
+  bool HasFailedHost() const;
+  // For an actor of Kind::subscriptions: notes from when on its member counts as failed.
+  void CheckHost(TimePoint now);
+
+  // Notes for all topics what the rejection `why` says about a subscription to a pattern.
+  void NoteFateOfPattern(const absl::Status& why, bool unsubscribed) const;
+  // Whether the queue may take `item`, or keep its size if that is null. All queues of a pattern
+  // subscriber that has crashed or ended share one max_queue_bytes.
+  bool FitsAcrossTopics(const TopicItem* item, const PublisherOptions& options,
+                        Publications& publications);
+  // Whether it is a pattern subscriber without messages, whose return is no longer expected.
+  bool HasDeparted(const CallPolicy& policy, TimePoint now) const;
+
+  CandidatePtr target;
+  TopicMember* member = nullptr;
+  SubscriberQueue queue;
+  std::shared_ptr<SingleSend> single = {};  // carries the first message of the queue
+  // The awaited messages at the queue's last overflow. 0 once half of them are worked off.
+  size_t overflow = 0;
+  TimePoint host_failed = TimePoint::max();  // see CheckHost
+
+  // The next holder of the name. It is held back, and receives nothing, until this subscriber's
+  // messages in flight are acknowledged or rejected.
+  std::shared_ptr<TopicSubscriber> successor = {};
+  std::optional<TimePoint> held_until = {};  // set while this subscriber is held back
+
+  // These are about the first message of the queue.
+  Attempts attempts = {};
+  TimePoint deadline = {};
+  Outbox::Ticket ticket = {};                     // while it is set, nothing is sent
+  std::unique_ptr<RoomQueues::Place> place = {};  // set once the message has had to wait for room
+  uint64_t waits = 0;                             // the number of the current wait
+
+  SubscriberPresence presence = {};
+  bool ready = false;                            // it is in TopicMember::ready
+  bool used = false;                             // it has had a message, or was held back for one
+  std::shared_ptr<RecipientsCore> by_name = {};  // set for an actor of Kind::subscriptions
+  BacklogShare share = {};                       // see FitsAcrossTopics
+};
+using SubscriberPtr = std::shared_ptr<TopicSubscriber>;
+using Subscribers = absl::InlinedVector<SubscriberPtr, 2>;
+
+struct TopicMember {
+  std::string name;
+  std::shared_ptr<const std::atomic<MemberHealth>> health = {};  // null: our own
+  size_t subscribers = 0;
+  Subscribers ready = {};  // may have something to send
+  TopicStream stream = {};
+  absl::flat_hash_map<uint64_t, SubscriberPtr> slots = {};  // of the stream
+};
+
+// Adds the subscriber to TopicMember::ready if it has unsent messages.
+inline void MarkReady(const SubscriberPtr& subscriber) {
+  const bool unsent = subscriber->queue.sent() < subscriber->queue.size();
+  if (unsent && !std::exchange(subscriber->ready, true))
+    subscriber->member->ready.push_back(subscriber);
+}
+
+// Nothing is in flight to the subscriber any more, and its slot is gone.
+inline void Rewind(const SubscriberPtr& subscriber) {
+  subscriber->member->slots.erase(subscriber->queue.slot());
+  subscriber->queue.Rewind();
+  MarkReady(subscriber);
+}
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_TOPICS_TOPIC_SUBSCRIBER_H_
