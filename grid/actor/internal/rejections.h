@@ -4,6 +4,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/cord.h"
+#include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
 #include "handlers/delivery.h"
 
@@ -13,8 +14,20 @@ inline absl::Status SystemStoppedError() {
   return NotSent(absl::FailedPreconditionError("the actor system was stopped"));
 }
 
-// In each rejection by a full mailbox. Senders look for this text, because all releases send it.
+inline constexpr absl::string_view kMailboxFullUrl = "grid/mailbox-full";
+// Release 0.9.0 sends and recognizes only this text, so each such rejection must still contain it.
 inline constexpr absl::string_view kMailboxIsFull = ": the mailbox is full";
+
+inline absl::Status MailboxFullError(absl::string_view text) {
+  absl::Status rejection = absl::ResourceExhaustedError(text);
+  rejection.SetPayload(kMailboxFullUrl, absl::Cord());
+  return rejection;
+}
+
+inline bool IsMailboxFull(const absl::Status& rejection) {
+  return rejection.GetPayload(kMailboxFullUrl).has_value() ||
+         absl::StrContains(rejection.message(), kMailboxIsFull);
+}
 
 // What a member knows of a target that it does not have. Release 0.8 and earlier say nothing.
 enum class TargetFate { kUnknown, kEnded, kRegisteredAgain };

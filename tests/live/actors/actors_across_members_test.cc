@@ -348,6 +348,7 @@ TEST_P(ActorsAcrossMembersTest, AFullMailboxRefuses) {
   const absl::Status full = Get(To("narrow"), kCount).status();
   EXPECT_EQ(full.code(), absl::StatusCode::kResourceExhausted) << full;
   EXPECT_THAT(std::string(full.message()), HasSubstr("the mailbox is full: 1 messages"));
+  EXPECT_TRUE(full.GetPayload("grid/mailbox-full").has_value());
   EXPECT_EQ(DeliveryOf(full), Delivery::kRejected);
   call.GiveUp();
 }

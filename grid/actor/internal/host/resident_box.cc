@@ -157,16 +157,16 @@ void ResidentBox::Settle(Letter& letter, MailboxQueue::PutResult& put) const {
   }
   if (put.outcome == Outcome::kNoCredit && !RefuseLate(letter, runtime_->clock->Now())) {
     Count(runtime_->counters[&ActorStats::waiting_rejected]);
-    letter.reply.Refuse(absl::ResourceExhaustedError(absl::StrCat(
+    letter.reply.Refuse(MailboxFullError(absl::StrCat(
         name_.text(), kMailboxIsFull, ", and ", mailbox_.max_waiting, " messages or ",
         mailbox_.max_bytes, " bytes wait for room (MailboxOptions::max_waiting, max_bytes)")));
   }
 }
 
 absl::Status ResidentBox::FullError() const {
-  return absl::ResourceExhaustedError(
-      absl::StrCat(name_.text(), kMailboxIsFull, ": ", mailbox_.capacity, " messages or ",
-                   mailbox_.max_bytes, " bytes (MailboxOptions::capacity, max_bytes)"));
+  return MailboxFullError(absl::StrCat(name_.text(), kMailboxIsFull, ": ", mailbox_.capacity,
+                                       " messages or ", mailbox_.max_bytes,
+                                       " bytes (MailboxOptions::capacity, max_bytes)"));
 }
 
 void ResidentBox::RefuseClosed(std::vector<Letter> letters, const absl::Status& cause) const {

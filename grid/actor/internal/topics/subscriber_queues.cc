@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <chrono>
 
-#include "absl/strings/match.h"
 #include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/send/delivery_order.h"
 #include "grid/actor/internal/topics/republish.h"
@@ -257,7 +256,7 @@ bool PublisherCore::AwaitRoom(const SubscriberPtr& subscriber, const absl::Statu
                         policy.deduplicate.count() == 0;
   if (!may_wait || !IsOverload(failure) || IsDropped(failure)) return false;
   const Candidate& target = *subscriber->target;
-  const bool mailbox = absl::StrContains(failure.message(), kMailboxIsFull);
+  const bool mailbox = IsMailboxFull(failure);
   if (!mailbox && (IsRemote(failure) || target.here)) return false;
   if (to_->Another({&subscriber->target, 1}) != nullptr) return false;
   std::unique_ptr<RoomQueues::Place>& place = subscriber->place;

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "grid/actor/internal/rejections.h"
 #include "tests/unit/actor/publisher_fixture.h"
 
 namespace grid {
@@ -165,6 +166,20 @@ TEST_F(PublisherTest, PublicationsInFlightWaitForTheOnlySubscriberToMove) {
   ASSERT_TRUE(Run([&] { return report.done(); }, seconds(1)));
   ASSERT_EQ(report.value()->reached.size(), 1u);
   EXPECT_EQ(report.value()->reached[0].member, "m1");
+}
+
+TEST_F(PublisherTest, WaitsForAFullMailboxByItsPayloadOrByTheTextOfOlderMembers) {
+  const std::vector<Registration> held = RegisterRing(1);
+  const auto outlasts = [&](const absl::Status& rejection) {
+    post_->script = [rejection, left = 5](const FakeCarrier::Sent&) mutable -> LetterOutcome {
+      if (left-- > 0) return WithDelivery(rejection, Delivery::kRejected, /*remote=*/true);
+      return Buffer();
+    };
+    return Publish(ToTopic("attempts=2")).value().status().ok();
+  };
+  EXPECT_TRUE(outlasts(internal::MailboxFullError("no room")));
+  EXPECT_TRUE(outlasts(absl::ResourceExhaustedError("r/k/0: the mailbox is full: 1 messages")));
+  EXPECT_FALSE(outlasts(absl::ResourceExhaustedError("no room")));
 }
 
 }  // namespace
