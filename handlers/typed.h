@@ -47,8 +47,17 @@ inline constexpr bool kAsMessagePack =
 template <typename T>
 inline constexpr bool kAsMessagePack<WithAttachment<T>> = kAsMessagePack<T>;
 
-template <typename Request, typename Input, typename Response>
+// The type that peers and tools see in place of T; see handlers/reused.h.
+template <typename T>
+struct DescribedAs {
+  using type = T;
+};
+
+template <typename Req, typename In, typename Resp>
 HandlerTypes TypesOf() {
+  using Request = typename DescribedAs<Req>::type;
+  using Input = typename DescribedAs<In>::type;
+  using Response = typename DescribedAs<Resp>::type;
   return {
       .request = TypeName<Request>(),
       .input = TypeName<Input>(),

@@ -19,7 +19,9 @@ template <typename T, typename... Listed>
 struct AnyField {
   template <typename Field>
   requires(!std::is_base_of_v<Field, T> || (std::is_same_v<const Field, const Listed> || ...))
-  operator Field() const;  // NOLINT(google-explicit-constructor)
+  operator Field() const {  // NOLINT(google-explicit-constructor)
+    __builtin_trap();       // never called, but a T without linkage may need a definition
+  }
 };
 // Initialises a base class of T that has nothing to list.
 template <typename T, typename... Listed>

@@ -20,6 +20,7 @@
 #include "grid/peer_group.h"
 #include "grid/testing/cluster.h"
 #include "grid/testing/probe.h"
+#include "handlers/reused.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 #include "serialization/attachment.h"
@@ -235,6 +236,30 @@ TEST_F(ManualCalls, StreamCarriesBothDirections) {
   std::future<absl::Status> shown = asio::co_spawn(io_, ShowSizes(Connect()), asio::use_future);
   io_.run();
   EXPECT_TRUE(shown.get().ok());
+}
+
+// [reused-values]
+using Drives = std::vector<Drive>;
+constexpr grid::SingleHandler<grid::NoPayload, grid::Reused<Drives>> kDrives{grid::HandlerId{40}};
+
+absl::Status ServeDrives(grid::Manager& manager, const Drives& drives) {
+  return kDrives.Register(manager, [drives](grid::NoPayload) {
+    return grid::Reused<Drives>(drives);  // copies into the memory of an earlier response
+  });
+}
+
+absl::StatusOr<size_t> CountDrives(const grid::Connection& peer) {
+  const auto response = kDrives.CallBlocking(peer, {}, {.wait_for_ready = true});
+  if (!response.ok()) return response.status();
+  const Drives& drives = **response;
+  return drives.size();
+}
+// [reused-values]
+
+TEST_F(ManualCalls, ReusedResponseArrives) {
+  ASSERT_TRUE(ServeDrives(server_, Drives(3)).ok());
+  const Connection peer = Connect();
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(CountDrives(peer).value_or(0), 3u);
 }
 
 // [attachment-put]

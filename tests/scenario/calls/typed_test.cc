@@ -3,6 +3,7 @@
 #include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/use_future.hpp>
 
+#include "handlers/reused.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 #include "tests/scenario/scenario.h"
@@ -53,6 +54,10 @@ constexpr SingleHandler<StatRequest, NoPayload> kNote{HandlerId{25}};
 constexpr SingleHandler<std::string, std::string> kShort{HandlerId{26}, {.max_length = 8}};
 constexpr SingleHandler<NoPayload, std::vector<std::string>> kWho{HandlerId{27}};
 
+constexpr SingleHandler<Reused<StatReply>, Reused<StatReply>> kReusedEcho{HandlerId{28}};
+constexpr StreamHandler<NoPayload, Reused<StatReply>, Reused<StatReply>> kReusedItems{
+    HandlerId{29}};
+
 constexpr StreamHandler<StatRequest, std::string, StatReply> kFiles{HandlerId{30},
                                                                     {.in = 2, .out = 3}};
 constexpr StreamHandler<NoPayload, int, int> kSum{HandlerId{31}, {.in = 4}};
@@ -73,6 +78,20 @@ asio::awaitable<absl::Status> EchoStream(const StatRequest& first,
     if (!file->has_value()) co_return absl::OkStatus();
     const StatReply reply{.drive = first.drive, .total = (*file)->size(), .files = {**file}};
     const absl::Status written = co_await stream.Write(reply);
+    if (!written.ok()) co_return written;
+  }
+}
+
+Reused<StatReply> EchoReused(const Reused<StatReply>& request) {
+  return Reused<StatReply>(*request);
+}
+
+asio::awaitable<absl::Status> EchoReusedItems(
+    TypedStream<Reused<StatReply>, Reused<StatReply>>& stream, RequestContext&) {
+  for (;;) {
+    const auto item = co_await stream.Read();
+    if (!item.ok() || !item->has_value()) co_return item.status();
+    const absl::Status written = co_await stream.Write(**item);
     if (!written.ok()) co_return written;
   }
 }
@@ -151,6 +170,8 @@ class TypedTest : public ScenarioTest {
                       })
             .ok());
 
+    EXPECT_TRUE(kReusedEcho.Register(manager, EchoReused, {.run_on = RunOn::kIoThread}).ok());
+    EXPECT_TRUE(kReusedItems.Register(manager, EchoReusedItems).ok());
     EXPECT_TRUE(kFiles.Register(manager, EchoStream).ok());
     EXPECT_TRUE(kSum.Register(manager,
                               [](auto& stream, RequestContext&) -> asio::awaitable<absl::Status> {
@@ -381,6 +402,39 @@ TEST_F(TypedTest, Stream_BothWaysWithPayload) {
     EXPECT_EQ(replies[i].total, i);
     EXPECT_EQ(replies[i].files.at(0), files[i]);
   }
+  ExpectIdle();
+}
+
+TEST_F(TypedTest, Reused_CallShowsNothingOfAnEarlierCaller) {
+  const SingleHandler<StatReply, StatReply> plain(kReusedEcho.id());
+  const StatReply secret{.drive = std::string(100, 's'), .total = 5, .files = {"secret"}};
+  EXPECT_EQ(Call(plain, secret).value().files, secret.files);
+
+  const SingleHandler<StatRequest, Reused<StatReply>> fewer_fields(kReusedEcho.id());
+  const Reused<StatReply> reply = Call(fewer_fields, StatRequest{.drive = "/d"}).value();
+  EXPECT_EQ(reply->drive, "/d");
+  EXPECT_EQ(reply->total, 0U);
+  EXPECT_TRUE(reply->files.empty());
+  EXPECT_GE(reply->drive.capacity(), 100U) << "both nodes run on this thread, and share its values";
+}
+
+TEST_F(TypedTest, Reused_AtTheCallerAlone) {
+  const SingleHandler<StatRequest, Reused<StatReply>> stat(kStatId);
+  const Reused<StatReply> first = Call(stat, StatRequest{.drive = "/first"}).value();
+  EXPECT_EQ(Call(stat, StatRequest{.drive = "/second"}).value()->drive, "/second");
+  EXPECT_EQ(first->drive, "/first");
+}
+
+TEST_F(TypedTest, Reused_StreamCarriesMessagesOfChangingSizes) {
+  const StreamHandler<NoPayload, StatReply, Reused<StatReply>> items(kReusedItems.id());
+  auto stream = items.Open(cluster().Peer(0, 1));
+  ASSERT_TRUE(stream.ok()) << stream.status();
+  std::vector<StatReply> sent(20);
+  for (size_t i = 0; i < sent.size(); ++i) sent[i].files.assign(i % 4, std::string(30 - i, 'f'));
+  std::vector<Reused<StatReply>> received;
+  EXPECT_TRUE(Exchange(*stream, sent, &received).ok());
+  ASSERT_EQ(received.size(), sent.size());
+  for (size_t i = 0; i < sent.size(); ++i) EXPECT_EQ(received[i]->files, sent[i].files);
   ExpectIdle();
 }
 
