@@ -7,7 +7,7 @@
 //
 // `serve --io-thread` and `run --caller callback` move the same calls to the I/O threads.
 //
-// tools/bench also builds this program with the last release, so it may use no newer API.
+// tools/bench also builds this program with the last release, so newer API needs a check for its header.
 #include <CLI/CLI.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
@@ -34,6 +34,9 @@
 #include "grid/peer_group.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
+#if __has_include("handlers/reused.h")
+#include "handlers/reused.h"
+#endif
 
 namespace grid::bench {
 namespace {
@@ -53,6 +56,14 @@ constexpr SingleHandler<uint64_t, Listing> kList{HandlerId{16}};  // is told the
 constexpr StreamHandler<std::string, NoPayload, std::string> kDownload{HandlerId{17}};
 constexpr StreamHandler<NoPayload, std::string, NoPayload> kUpload{HandlerId{18}};
 constexpr SingleHandler<uint64_t, Block> kGetBlock{HandlerId{19}};  // the request is the size
+
+#if __has_include("handlers/reused.h")
+using ReusedListing = Reused<Listing>;
+size_t SizeOf(const ReusedListing& listing) { return listing->size(); }
+#else
+using ReusedListing = Listing;  // release 0.9.0 runs the default form
+#endif
+constexpr SingleHandler<uint64_t, ReusedListing> kListReused{HandlerId{20}};
 
 constexpr auto kLockTime = 1ms;
 constexpr auto kComputeTime = 200us;
@@ -83,6 +94,9 @@ absl::Status RegisterListing(Manager& manager, bool shared, const RegisterOption
     return stored;
   };
   const auto build = [stored](uint64_t) { return Listing(stored->begin(), stored->end()); };
+  const auto reuse = [stored](uint64_t) { return ReusedListing(*stored); };
+  if (absl::Status status = kListReused.Register(manager, reuse, options); !status.ok())
+    return status;
   return shared ? kList.Register(manager, share, options) : kList.Register(manager, build, options);
 }
 
@@ -183,6 +197,7 @@ struct DefaultFlags {
   std::string caller = "coroutine";
   bool attachment = false;
   bool unchecked = false;
+  bool reused = false;
   bool many_connections = false;
   std::string handler = "echo";
   size_t replicas = 0;
@@ -269,6 +284,7 @@ class DefaultClient final : public Client {
       const BlockRead read{{kGetBlock, manager_.Connection(server_), workload_.size}, memory};
       return CoroutineCallers(read, workload_, window).Run();
     }
+    if (flags_.reused) return Repeat(kListReused, uint64_t{kListedObjects}, window);
     if (workload_.mode == Mode::kList) return Repeat(kList, uint64_t{kListedObjects}, window);
     if (workload_.mode == Mode::kPut) return Repeat(kPut, block_, window);
     if (flags_.attachment) return Repeat(kEchoBlock, block_, window);
@@ -351,6 +367,7 @@ class DefaultSystem final : public System {
         ->check(CLI::IsMember({"coroutine", "blocking", "callback"}));
     run.add_flag("--attachment", flags_.attachment,
                  "echo an attachment and not a string; a put is always an attachment");
+    run.add_flag("--reused", flags_.reused, "the listing is a grid::Reused at both ends");
     run.add_flag("--unchecked", flags_.unchecked, "put without the library's checksum");
     run.add_option(
            "--handler", flags_.handler,
@@ -380,6 +397,9 @@ class DefaultSystem final : public System {
                                                   const Workload& workload) override {
     const bool put = workload.mode == Mode::kPut;
     if (flags_.unchecked && !put) return absl::InvalidArgumentError("--unchecked needs --mode put");
+    if (flags_.reused && workload.mode != Mode::kList) {
+      return absl::InvalidArgumentError("--reused needs --mode list");
+    }
     if (flags_.handler != "echo" && (workload.mode != Mode::kEcho || flags_.attachment)) {
       return absl::InvalidArgumentError("--handler works only with an echo of a string");
     }

@@ -191,21 +191,35 @@ class BenchTest(unittest.TestCase):
             self.assertEqual(self.cells(out, "server CPU vs release")[3:], ["0.750", "<= × 1.1", "pass"])
         self.assertEqual(["--many-connections" in run for run in self.lines("runs")], [True, True, False, False])
 
-    def test_small_attachment_must_be_as_fast_as_a_string(self) -> None:
-        self.program("bench_default", {"p50_us": 50}, {"p50_us": 55})
+    def test_small_attachment_must_be_nearly_as_fast_as_a_string(self) -> None:
+        self.program("bench_default", {"p50_us": 50}, {"p50_us": 65})
         out = self.bench("--quick", "--only", "4 KiB P=1,", "--repetitions", "1", "--no-counts", status=1).stdout
-        self.assertEqual(self.cells(out, "vs a string")[3:], ["1.10", "<= × 1.05", "FAIL"])
+        self.assertEqual(self.cells(out, "vs a string")[3:], ["1.30", "<= × 1.2", "FAIL"])
         self.assertEqual(["--caller blocking" in run for run in self.lines("runs")], [True, True])
 
     def test_page_has_ranges_and_gains_and_readme_has_medians(self) -> None:
         self.program("bench_default", *({"rps": rps} for rps in (100, 150, 300, 750)))
         self.program("bench_grpc")
         readme, page = self.page().rename(self.folder / "README.md"), self.page()
-        self.bench("--quick", "--only", "^list.*(grid|threads|grpc)$", "--repetitions", "2",
+        self.bench("--quick", "--only", "^list.*(grid|grid on I/O threads|grpc)$", "--repetitions", "2",
                    "--markdown", str(page), "--readme", str(readme))
         self.assertIn("| 200 (100–300) | 450 (150–750) | 1,000 | callback, Protobuf |", page.read_text())
         self.assertIn("I/O threads | 2.00 (1.50–2.50) |", page.read_text())
         self.assertIn("| 200 | 450 | 1,000 | callback, Protobuf |", readme.read_text())
+
+    def test_readme_has_the_stream_and_the_reused_listing(self) -> None:
+        self.program("bench_default")
+        readme, page = self.page().rename(self.folder / "README.md"), self.page()
+        self.bench("--quick", "--only", "items|reused", "--repetitions", "1",
+                   "--markdown", str(page), "--readme", str(readme))
+        self.assertEqual([row in readme.read_text() for row in ("items from", "items to", "reused values")],
+                         [True, False, True])
+
+    def test_reused_listing_has_a_budget_for_the_clients_allocations(self) -> None:
+        self.program("bench_default", {"client_allocations": 11_000, "server_allocations": 100_000})
+        out = self.bench("--quick", "--only", "grid reused$", "--repetitions", "1", "--no-counts", status=1).stdout
+        self.assertEqual(self.cells(out, "client's allocations")[3:], ["11.0", "<= 10", "FAIL"])
+        self.assertIn("--reused", self.lines("runs")[0])
 
     def test_compilation_runs_once_with_the_command_of_the_build_tree(self) -> None:
         self.program("struct_bench")

@@ -64,7 +64,7 @@ BY_SIZE = {
 CONNECTIONS = Row("512 B, 1,000 connections with one call each", SERVER_CPU, loads.connections(GRID),
                   (loads.connections(GRPC),))
 
-LISTING = loads.listing(GRID)
+LISTING, REUSED_LISTING = loads.listing(GRID), loads.listing(loads.REUSED)
 
 HEADLINE = [
     featured(echo_row("512 B, one call at a time", P50, GRID, 1, 512)),
@@ -79,8 +79,10 @@ HEADLINE = [
         in_readme=True),
     Row("a handler that holds one lock for 1 ms, 256 in flight", RATE, loads.locking()),
     *(Row(f"an awaited stream of 200 B items {way} the handler", ITEMS, loads.items(GRID, mode),
-          (loads.items(GRPC, mode),)) for way, mode in (("from", "oneway"), ("to", "upload"))),
+          (loads.items(GRPC, mode),), in_readme=way == "from")
+      for way, mode in (("from", "oneway"), ("to", "upload"))),
     featured(Row("a listing of 100 structs, 8 in flight", RATE, LISTING, (loads.listing(GRPC),))),
+    featured(Row("that listing with reused values", RATE, REUSED_LISTING)),
     Row("a 1 MiB string to a quorum of 3, 4 in flight", RATE, loads.quorum()),
     Row("4 KiB string, one call at a time", P50, echo(GRID, 1, 4 * KIB)),
     Row("4 KiB attachment, one call at a time", P50, echo(ATTACHED, 1, 4 * KIB)),
@@ -106,7 +108,8 @@ BY_RATE = {rate: Row(f"512 B, {rate:,} calls/s offered", P50, loads.open_loop(GR
            for rate in (1_000, 5_000, 20_000, 100_000)}
 
 # The changes that make listings faster, by their titles.
-FASTER_LISTINGS = {"handler and completions on the I/O threads": loads.on_io_threads(LISTING),
+FASTER_LISTINGS = {"`Reused` at both ends": REUSED_LISTING,
+                   "handler and completions on the I/O threads": loads.on_io_threads(LISTING),
                    "jemalloc at both ends": loads.with_jemalloc(LISTING),
                    "`SharedResponse`": loads.with_shared_response(LISTING)}
 

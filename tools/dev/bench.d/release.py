@@ -1,7 +1,7 @@
 """Builds the benchmark programs with the library of the last release, which then is one of the systems.
 
 The release's sources come from git. Its bench/ is replaced by the present one, so that the two versions differ
-only in the library. A program that runs with the release can therefore use no newer API.
+only in the library. A program that runs with the release can therefore use newer API only behind __has_include.
 """
 
 import pathlib

@@ -38,6 +38,7 @@ def add_derived(report: Report) -> Report:
     derived = {f"{side}_cpu_us": ratio(report.get(f"{side}_cpu_s"), requests / 1e6) for side in ("client", "server")}
     derived["cpu_us"] = ratio(per_call(report, "cpu_s"), 1e-6)
     derived.update({f"{count}_per_call": per_call(report, count) for count in ("switches", "allocations")})
+    derived["client_allocations_per_call"] = ratio(report.get("client_allocations"), requests)
     if size:
         derived["mb_per_s"] = report["rps"] * size / 1e6
         derived["mb_per_server_cpu_s"] = ratio(requests * size / 1e6, report.get("server_cpu_s"))

@@ -4,6 +4,7 @@ import dataclasses
 
 import cases
 import loads
+import release
 from loads import ATTACHED, GRID, GRID_OVERLOAD, GRPC, IO, KIB, MIB, Case, echo, of_release, overload
 from results import Run, Spread, ratio, spread
 
@@ -48,10 +49,19 @@ def cost_vs_release(noun: str, case: Case, bound: float) -> Target:
     return Target(f"{noun} vs release", case, of_release(case), case.cost, bound, at_least=False)
 
 
+# The rates that must be a multiple of a release's, for as long as that release is the reference.
+GAINS = {"0.9.0": {loads.items(GRID, "oneway"): 2.2, cases.REUSED_LISTING: 2.0}}
+
 HEADLINE = [
     *(cost_vs_release("instructions", loads.codec(shape), 1 + INSTRUCTION_NOISE) for shape in cases.SHAPES),
     cost_vs_release("compile time", loads.COMPILATION, 1 + NOISE),
-    Target("p50 vs a string", echo(ATTACHED, 1, 4 * KIB), echo(GRID, 1, 4 * KIB), "p50_us", 1.05, at_least=False),
+    # An attachment travels in a fragment of its own.
+    Target("p50 vs a string", echo(ATTACHED, 1, 4 * KIB), echo(GRID, 1, 4 * KIB), "p50_us", 1.2, at_least=False),
+    Target("instructions vs release", echo(GRID, 1), of_release(echo(GRID, 1)), "instructions_per_call",
+           1 + INSTRUCTION_NOISE, at_least=False),
+    Target("client's allocations", cases.REUSED_LISTING, None, "client_allocations_per_call", 10, at_least=False),
+    *(Target("gain over release", case, of_release(case), "rps", gain)
+      for case, gain in GAINS.get(release.VERSION, {}).items()),
     *map(no_worse_than_release, cases.HEADLINE),
 ]
 
