@@ -81,6 +81,10 @@ class BenchTest(unittest.TestCase):
         runs = [line.split()[0] for line in self.lines("runs")]
         self.assertEqual(runs, ["bench_zmq", "bench_tcp"] * 2)
 
+    def test_files_are_copied_after_the_open_loops(self) -> None:
+        names = self.bench("--quick", "--list").stdout
+        self.assertLess(names.rindex("open loop"), names.index("a file"))
+
     def test_servers_are_told_and_ended(self):
         self.program("bench_grid")
         self.bench("--only", "P=64 polling, grid io", "--repetitions", "1", "--duration", "2s")

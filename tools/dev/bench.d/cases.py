@@ -126,8 +126,11 @@ def table_cases() -> list[Case]:
 
 def headline_cases() -> list[Case]:
     plotted = [case for row in BY_RATE.values() for case in (row.grid, *row.peers)]
-    return unique([*table_cases(), *FASTER_LISTINGS.values(), *plotted,
-                   *beside_release([*map(loads.codec, SHAPES), loads.COMPILATION])])
+    found = unique([*table_cases(), *FASTER_LISTINGS.values(), *plotted,
+                    *beside_release([*map(loads.codec, SHAPES), loads.COMPILATION])])
+    # Copy the files last. A virtual machine may pause some seconds after their memory is freed, which spoils a p99,
+    # but not the p50 of the next round's first rows.
+    return sorted(found, key=lambda case: case.program == "bench_file")
 
 
 ASKS_IN_FLIGHT = (1, 256)
