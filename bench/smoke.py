@@ -16,7 +16,7 @@ import sys
 KEYS = set(
     "system mode size inflight rate requests seconds rps p50_us p90_us p99_us p999_us max_us errors "
     "bytes_per_s client_cpu_s server_cpu_s client_switches server_switches client_allocations "
-    "server_allocations client_system_calls server_system_calls".split()
+    "server_allocations client_system_calls server_system_calls tail_us".split()
 )
 TIMEOUT = 30
 

@@ -35,6 +35,20 @@ std::string_view ModeName(Mode mode) {
   return "";
 }
 
+std::string FormatTail(const tools::LatencyHistogram& latency) {
+  std::string text;
+  const auto total = static_cast<double>(latency.count());
+  for (uint64_t seen = 0; seen < latency.count();) {
+    const std::chrono::nanoseconds limit =
+        latency.Percentile(seen == 0 ? 75 : 100 * (static_cast<double>(seen) + 0.5) / total);
+    const uint64_t count = latency.CountUpTo(limit) - seen;
+    absl::StrAppendFormat(&text, "%s%.1f:%d", seen == 0 ? "" : " ",
+                          static_cast<double>(limit.count()) / 1e3, count);
+    seen += count;
+  }
+  return text;
+}
+
 std::string FormatReport(std::string_view system, const Workload& workload, const Tally& tally,
                          const CpuMeter::Used& cpu, std::string_view more) {
   const double seconds = std::chrono::duration<double>(workload.duration).count();
@@ -57,7 +71,7 @@ std::string FormatReport(std::string_view system, const Workload& workload, cons
       ",\"errors\":", tally.errors,
       ",\"bytes_per_s\":", Number(rps * static_cast<double>(workload.bytes_per_message()), 0),
       ",\"client_cpu_s\":", Number(cpu.client, 6), ",\"server_cpu_s\":", Number(cpu.server, 6),
-      "}\n");
+      ",\"tail_us\":\"", FormatTail(latency), "\"}\n");
 }
 
 }  // namespace grid::bench

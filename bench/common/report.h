@@ -18,6 +18,10 @@ std::string_view ModeName(Mode mode);
 std::string FormatReport(std::string_view system, const Workload& workload, const Tally& tally,
                          const CpuMeter::Used& cpu, std::string_view more = "");
 
+// The histogram as "MICROSECONDS:COUNT ...", from which tools/bench takes a p99 over several runs.
+// The first pair covers the fastest three quarters.
+std::string FormatTail(const tools::LatencyHistogram& latency);
+
 }  // namespace grid::bench
 
 #endif  // GRID_BENCH_COMMON_REPORT_H_

@@ -26,6 +26,7 @@
 #include "bench/common/listing.h"
 #include "bench/common/pages.h"
 #include "bench/common/program.h"
+#include "bench/common/report.h"
 #include "bench/common/stop.h"
 #include "bench/e2e/callers.h"
 #include "bench/e2e/grid_wire_echo.h"
@@ -251,8 +252,9 @@ class DefaultClient final : public Client {
     const auto micros = [this](double percentile) {
       return static_cast<double>(small_calls_.latency.Percentile(percentile).count()) / 1e3;
     };
-    return absl::StrFormat(R"(,"small_requests":%d,"small_p50_us":%.1f,"small_p99_us":%.1f)",
-                           small_calls_.requests, micros(50), micros(99));
+    return absl::StrFormat(
+        R"(,"small_requests":%d,"small_p50_us":%.1f,"small_p99_us":%.1f,"small_tail_us":"%s")",
+        small_calls_.requests, micros(50), micros(99), FormatTail(small_calls_.latency));
   }
 
  private:

@@ -234,6 +234,14 @@ class BenchTest(unittest.TestCase):
         self.assertIn("compiler CPU s", self.bench("--quick", "--only", "nested").stdout)
         self.assertEqual(self.lines("runs"), ["compiler -O2 -o /dev/null -g0"])
 
+    def test_p99_is_that_of_the_calls_of_all_rounds(self) -> None:
+        self.program("bench_default", *({"small_tail_us": tail, "tail_us": tail}
+                                        for tail in ("10:48 900:2", "10:48 800:2", "10:397 70:3")))
+        self.released({"small_tail_us": "100:50"})
+        out = self.bench("--quick", "--only", "beside", "--repetitions", "3", "--no-counts").stdout
+        self.assertEqual(self.cells(out, "p99 vs release")[3:], ["0.700", "<= × 1.1", "pass"])
+        self.assertEqual(self.cells(out, "grid beside")[5], "70.0")
+
     def test_small_calls_beside_puts_must_be_no_slower_than_with_the_release(self) -> None:
         self.program("bench_default", {"small_p99_us": 1500})
         self.released({"small_p99_us": 1000})

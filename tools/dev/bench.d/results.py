@@ -1,6 +1,7 @@
 """The reports of a run, and the medians and ratios that follow from them."""
 
 import dataclasses
+import itertools
 import statistics
 from typing import Any
 
@@ -18,6 +19,20 @@ def medians(repetitions: list[Report]) -> Report:
         others = [v for v in values if v not in numbers]
         out[key] = statistics.median(numbers) if len(numbers) > len(others) else others[0]
     return out
+
+
+# The key of the histogram behind each p99; see FormatTail in bench/common/report.h.
+TAILS = {"p99_us": "tail_us", "small_p99_us": "small_tail_us"}
+
+
+def pooled_p99(repetitions: list[Report], key: str) -> float | None:
+    """Over the calls of all repetitions. None if `key` is no p99, or if the reports have no histogram for it."""
+    if key not in TAILS:
+        return None
+    pairs = (pair.split(":") for report in repetitions for pair in report.get(TAILS[key], "").split())
+    buckets = sorted((float(micros), int(count)) for micros, count in pairs)
+    sums = list(itertools.accumulate(count for _, count in buckets))
+    return next((micros for (micros, _), seen in zip(buckets, sums) if 100 * seen >= 99 * sums[-1]), None)
 
 
 def ratio(value: float | None, base: float | None) -> float | None:
@@ -77,12 +92,17 @@ class Run:
         """Empty if the case was not measured."""
         if case not in self.reports or case in self.failures:
             return {}
-        return {**medians(self.reports[case]), **self.counts.get(case, {})}
+        figures = {key: pooled_p99(self.reports[case], key) or value
+                   for key, value in medians(self.reports[case]).items() if key not in TAILS.values()}
+        return {**figures, **self.counts.get(case, {})}
 
     def values(self, case: Case, key: str) -> list[float | None]:
+        """One for each round, but only one in all for a count or a pooled p99."""
         if key in self.counts.get(case, {}):
             return [self.counts[case][key]]
-        return [] if case in self.failures else [report.get(key) for report in self.reports.get(case, [])]
+        reports = [] if case in self.failures else self.reports.get(case, [])
+        pooled = pooled_p99(reports, key)
+        return [pooled] if pooled else [report.get(key) for report in reports]
 
     def ratio(self, case: Case, base: Case, key: str) -> Spread | None:
         """Each round gives one ratio, so that a slow phase of the machine affects both of its sides."""
