@@ -79,7 +79,7 @@ grid_program(
   bench_idle SOURCES e2e/grid_idle.cc e2e/idle_streams.cc e2e/idle_connections.cc LINK bench_common
 )
 grid_precompile(bench_idle program)
-foreach(program IN ITEMS grid_topics grid_calls grid_forms grid_hedges)
+foreach(program IN ITEMS grid_topics grid_forms grid_hedges)
   grid_program(bench_${program}_sends SOURCES e2e/${program}.cc LINK bench_common)
   grid_precompile(bench_${program}_sends program)
   bench_smoke_test(

@@ -1,6 +1,6 @@
 // bench_grid_forms_sends: one operation between two members, with one form of caller and one of
 // handler, and the default options. `tools/bench --forms` runs every combination, and then each
-// variant of a call.
+// variant of a call. The rows `node calls` run it with many actors or subscribers.
 #include <CLI/CLI.hpp>
 #include <array>
 #include <atomic>
@@ -8,12 +8,14 @@
 #include <boost/asio/detached.hpp>
 #include <boost/asio/use_future.hpp>
 #include <functional>
+#include <future>
 #include <memory>
 #include <optional>
 #include <string>
 #include <thread>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "bench/common/certificate.h"
 #include "bench/common/deliveries.h"
 #include "bench/common/sends.h"
@@ -39,7 +41,7 @@ constexpr BlockHandler kBlock{HandlerId{14}};
 constexpr BlockHandler kIdempotentBlock{HandlerId{15}.Idempotent()};
 constexpr MessageType<std::string, std::string> kAsk{"bench.echo"};
 constexpr MessageType<std::string> kNews{"bench.news"};
-constexpr size_t kBytes = 200;
+constexpr size_t kStartsInFlight = 64;
 constexpr std::array<uint8_t, 4096> kBlockBytes{};
 
 using AwaitedText = asio::awaitable<absl::StatusOr<std::string>>;
@@ -95,14 +97,6 @@ struct ParentContext {
   std::shared_ptr<Cancellation> cancellation = std::make_shared<Cancellation>();
 };
 
-bool Succeeded(const auto& result) { return result.ok(); }
-bool Succeeded(const absl::StatusOr<std::optional<std::string>>& read) {
-  return StatusOfItem(read).ok();
-}
-bool Succeeded(const absl::StatusOr<PublishReport>& report) {
-  return report.ok() && report->reached.size() == 1;
-}
-
 class GridForms final : public SendingSystem {
  public:
   ~GridForms() override {
@@ -111,12 +105,16 @@ class GridForms final : public SendingSystem {
   }
 
   const char* name() const override { return "grid_forms"; }
-  size_t bytes() const override { return kBytes; }
+  void Adjust(Workload& workload) const override { workload.size = bytes_; }
   void AddFlags(CLI::App& app) override {
     app.add_option("--port", port_, "the first of two that it listens on")->required();
     app.add_option("--operation", operation_, "a stream has one operation in flight")
-        ->check(CLI::IsMember(
-            {"call", "download", "upload", "group", "quorum", "actor", "publication"}));
+        ->check(CLI::IsMember({"call", "download", "upload", "group", "quorum", "actor", "names",
+                               "publication", "topic"}));
+    app.add_option("--targets", targets_,
+                   "actors for names and publication, or subscribers for topic")
+        ->check(CLI::Range(1, 100'000));
+    app.add_option("--size", bytes_, "bytes of a message");
     app.add_option("--variant", variant_, "of the operation call; see bench/README.md")
         ->check(CLI::IsMember({"plain", "idempotent", "retry", "wait-for-ready", "ordered",
                                "subroute", "metadata", "parent", "any", "hedged", "attached",
@@ -128,6 +126,7 @@ class GridForms final : public SendingSystem {
   }
 
   absl::Status Start() override {
+    text_.assign(bytes_, 'x');
     absl::Status status;
     if (!certificate_.empty()) status = WriteBenchCertificate(certificate_);
     nodes_.emplace(port_, certificate_, caller_ == "embedded" ? &io_ : nullptr);
@@ -139,8 +138,8 @@ class GridForms final : public SendingSystem {
     status.Update(Register(nodes_->caller.manager(), coroutines));
     status.Update(RegisterVariants(nodes_->host.manager()));
     if (status.ok()) status = nodes_->Start();
-    return status.ok() ? nodes_->caller.To("bench/echo/1").CallBlocking(kAsk, text_).status()
-                       : status;
+    if (!status.ok()) return status;
+    return operation_ == "topic" ? Subscribe() : StartActors();
   }
 
   Tally Run(const Workload& workload, const Window& window) override {
@@ -163,8 +162,15 @@ class GridForms final : public SendingSystem {
       return Repeat([&] { return actor.CallBlocking(kAsk, text_); },
                     [&](auto token) { return actor.Call(kAsk, text_, std::move(token)); });
     }
-    if (operation_ == "publication") {
-      Publisher topic(node.To(Selector::Under(*Path::Parse("bench/echo")), Routing::All()));
+    if (operation_ == "names") {
+      std::atomic<size_t> calls{0};
+      const auto next = [&] { return node.To(names_[calls++ % names_.size()]); };
+      return Repeat([&] { return next().CallBlocking(kAsk, text_); },
+                    [&](auto token) { return next().Call(kAsk, text_, std::move(token)); });
+    }
+    if (operation_ == "publication" || operation_ == "topic") {
+      const char* const path = operation_ == "topic" ? "bench/news" : "bench/echo";
+      Publisher topic(node.To(Selector::Under(*Path::Parse(path)), Routing::All()));
       const auto publish = [&](auto token) {
         return topic.Publish(kNews, text_, std::move(token));
       };
@@ -182,6 +188,34 @@ class GridForms final : public SendingSystem {
   }
 
  private:
+  absl::Status Subscribe() {
+    absl::Status status;
+    for (size_t i = 0; i < targets_ && status.ok(); ++i) {
+      status = nodes_->host.Subscribe("bench/news", kNews, [](const std::string&) {}).status();
+    }
+    return status;
+  }
+  absl::Status StartActors() {
+    absl::Status status;
+    while (names_.size() < targets_ && status.ok()) {
+      std::vector<std::future<absl::StatusOr<Answer<std::string>>>> calls;
+      while (names_.size() < targets_ && calls.size() < kStartsInFlight) {
+        names_.push_back(absl::StrCat("bench/echo/", names_.size() + 1));
+        calls.push_back(nodes_->caller.To(names_.back()).Call(kAsk, text_, asio::use_future));
+      }
+      for (auto& call : calls) status.Update(call.get().status());
+    }
+    return status;
+  }
+
+  bool Succeeded(const auto& result) const { return result.ok(); }
+  bool Succeeded(const absl::StatusOr<std::optional<std::string>>& read) const {
+    return StatusOfItem(read).ok();
+  }
+  bool Succeeded(const absl::StatusOr<PublishReport>& report) const {
+    return report.ok() && report->reached.size() == targets_;
+  }
+
   Tally CallVariant(const Connection& peer) {
     if (variant_ == "plain") return Call(kEcho, peer);
     if (variant_ == "idempotent") return Call(kIdempotentEcho, peer);
@@ -247,7 +281,7 @@ class GridForms final : public SendingSystem {
   template <typename Initiate>
   void CallBack(const Initiate& start) {
     start([this, &start](const auto& result) {
-      if (Count(Succeeded(result))) CallBack(start);
+      if (Count(this->Succeeded(result))) CallBack(start);
     });
   }
   template <typename Initiate>
@@ -267,7 +301,9 @@ class GridForms final : public SendingSystem {
   std::string operation_ = "call", caller_ = "coroutine", handler_ = "function", certificate_;
   std::string variant_ = "plain";
   std::array<uint8_t, kBlockBytes.size()> memory_{};
-  const std::string text_ = std::string(kBytes, 'x');
+  size_t bytes_ = 200, targets_ = 1;
+  std::string text_;
+  std::vector<std::string> names_;
   Window window_;
   size_t lanes_ = 0;
   std::atomic<uint64_t> completed_{0};

@@ -166,7 +166,7 @@ def further_cases(echoes: list[tuple[int, int]], names: tuple[int, ...] = (1_000
     found += [loads.stream(system, mode, 512) for mode in ("oneway", "twoway") for system in (IO, WORKER, GRPC, TCP)]
     found += [loads.stream(ZMQ, "oneway", 512)]
     found += [file_copy(system, direction) for direction in ("get", "put") for system in ("grid", "tcp")]
-    found += beside_release([loads.node_calls("plain"), loads.node_calls("kept"),
+    found += beside_release([loads.node_calls("call"), loads.node_calls("actor"),
                              *(loads.node_calls("names", count) for count in names), loads.node_calls("topic", 100)])
     for count in SUBSCRIBERS:
         found += beside_release([loads.publish(TOPIC, count)])

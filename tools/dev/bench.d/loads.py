@@ -228,12 +228,13 @@ def many_topics(system: System) -> Case:
     return Case("publish 128 B to 5,000 topics", system.name, system.program, run, ports=2)
 
 
-def node_calls(form: str, targets: int = 1) -> Case:
-    """Two nodes, each on a core of its own, with the default options. `form` is that of bench_grid_calls_sends."""
-    what = {"plain": "a plain handler", "kept": "a kept handle", "names": f"To(name), {targets:,} names",
-            "topic": f"Publish, {targets} subscribers"}[form]
-    return Case(f"node calls 128 B P=64, {what}", "grid", "bench_grid_calls_sends",
-                ("--inflight", "64", "--to", form, "--targets", str(targets)), ports=2, own_cores=2)
+def node_calls(operation: str, targets: int = 1) -> Case:
+    """Two nodes, each on a core of its own, with the default options."""
+    what = {"call": "a plain handler", "actor": "a kept handle", "names": f"To(name), {targets:,} names",
+            "topic": f"Publish, {targets} subscribers"}[operation]
+    run = ("--operation", operation, "--targets", str(targets), "--caller", "callback", "--inflight", "64",
+           "--size", "128")
+    return Case(f"node calls 128 B P=64, {what}", "grid", "bench_grid_forms_sends", run, ports=2, own_cores=2)
 
 
 def replica_reads(hedged: bool, stalled: bool) -> Case:
