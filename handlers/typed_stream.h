@@ -14,7 +14,9 @@
 #include <boost/asio/append.hpp>
 #include <boost/asio/async_result.hpp>
 #include <boost/asio/awaitable.hpp>
+#include <boost/asio/cancellation_state.hpp>
 #include <boost/asio/dispatch.hpp>
+#include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <chrono>
 #include <functional>
@@ -128,11 +130,33 @@ class TypedStream {
  private:
   template <typename Callback>
   asio::awaitable<absl::Status> ReadResults(Callback callback) {
+    const asio::any_io_executor executor = co_await asio::this_coro::executor;
+    const asio::cancellation_state cancellation = co_await asio::this_coro::cancellation_state;
     for (;;) {
       Result next = co_await Read();
-      const std::optional<absl::Status> done = Take(next, callback);
+      const std::optional<absl::Status> done =
+          TakeReady(next, callback, internal::IoContextOf(executor), cancellation);
       if (done.has_value()) co_return *done;
     }
+  }
+
+  // Take, also for the messages that wait behind `first`, without a round through the executor for
+  // each. That needs `io`, because no other executor shows whether it was stopped.
+  template <typename Callback>
+  std::optional<absl::Status> TakeReady(Result& first, Callback& callback,
+                                        const asio::io_context* io,
+                                        asio::cancellation_state cancellation) {
+    internal::ReadSlice slice;
+    if (io != nullptr && first.ok() && raw()) slice = raw().backend_->BeginReadSlice();
+    std::optional<absl::Status> done = Take(first, callback);
+    if (first.ok()) first->reset();  // frees the value before the next one is decoded
+    while (!done && slice.messages-- > 0 && raw() && !cancellation.cancelled() && !io->stopped()) {
+      std::optional<Buffer> message = raw().backend_->ReadIfReady(slice);
+      if (!message.has_value()) break;
+      Result next = Decoded(std::move(message), limits_);
+      done = Take(next, callback);
+    }
+    return done;
   }
 
   static Result Decoded(ReadResult message, const DecodeLimits& limits) {

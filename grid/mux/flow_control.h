@@ -109,6 +109,16 @@ class ReceiveWindow {
   // Half of the window has been read: worth a message of its own. A sender that waits gets its
   // credit in any case once everything is read.
   bool GrantDue() const { return DueIsOneIn(2); }
+  // How much more can be read after `read`, until a grant is due. A grant that `read` makes due counts
+  // as sent, and may shrink the window to its first size.
+  Credits UntilGrant(Credits read) const {
+    const int64_t half = (int64_t{size_messages_} + 1) / 2;
+    const int64_t messages = half - due_messages_ - read.messages;
+    const int64_t bytes = (size_bytes_ + 1) / 2 - due_bytes_ - static_cast<int64_t>(read.bytes);
+    const uint64_t least_half = (base_.bytes + 1) / 2;
+    if (messages <= 0 || bytes <= 0) return {static_cast<uint32_t>(half), least_half};
+    return {static_cast<uint32_t>(messages), std::min(static_cast<uint64_t>(bytes), least_half)};
+  }
   // A quarter has been read: worth adding to a message that leaves anyway.
   bool GrantRides() const { return DueIsOneIn(4); }
   // What was read and is not granted again yet.

@@ -297,6 +297,10 @@ class Session {
   // The program has read `messages` messages, `bytes` of payload together. Gives the peer credit
   // for others, sooner or later.
   void Consumed(StreamMux* mux, uint32_t messages, size_t bytes, TimePoint now);
+  // How much the program may read after `read`, until Consumed has credit to send.
+  Credits UntilGrant(const StreamMux& mux, Credits read) const {
+    return config_.extensions.credits != 0 ? mux.receive.UntilGrant(read) : Credits();
+  }
   // Handler's end: asks the caller for credit for one last write of `bytes`, even if it does not read.
   // Idempotent. The caller may ignore the request.
   void RequestLastCredit(StreamMux* mux, size_t bytes);

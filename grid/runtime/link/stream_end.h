@@ -116,6 +116,8 @@ class StreamEnd final : public StreamBackend,
   // StreamBackend
   void StartRead(ReadHandler handler) override;
   void StartWrite(PayloadRef payload, WriteHandler handler) override;
+  internal::ReadSlice BeginReadSlice() override;
+  std::optional<Buffer> ReadIfReady(const internal::ReadSlice& slice) override;
   ReadResult ReadBlocking() override;
   absl::Status WriteBlocking(PayloadRef payload) override;
   void StartReadPiece(PieceHandler handler) override;
@@ -201,6 +203,8 @@ class StreamEnd final : public StreamBackend,
   // stream_end_writes.cc
   void StartWrite(PayloadRef payload, OutgoingMessage message, WriteHandler handler);
   absl::Status WriteBlocking(PayloadRef payload, OutgoingMessage message, Timeout timeout = {});
+  // Reports earlier reads to the session, so that their credit can travel with the next message.
+  void SettleBeforeWrite(std::unique_lock<std::mutex>& lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   // False if the write has to wait for the I/O thread. Otherwise it has released `lock`.
   bool WriteAhead(std::unique_lock<std::mutex>& lock, PayloadRef payload,
                   const OutgoingMessage& message) ABSL_NO_THREAD_SAFETY_ANALYSIS;

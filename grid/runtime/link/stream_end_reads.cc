@@ -1,4 +1,5 @@
 // StreamEnd: what arrives, and who reads it.
+#include <algorithm>
 #include <mutex>
 #include <utility>
 
@@ -12,6 +13,9 @@ namespace {
 
 // A handler counts as hung if it reads nothing of a failed stream for this long.
 constexpr std::chrono::seconds kReaderHungAfter{1};
+// Results keeps its executor for so long. The number bounds that on a simulated clock.
+constexpr std::chrono::microseconds kReadSliceTime{50};
+constexpr size_t kReadSliceMessages = 64;
 
 absl::Status ReadInPiecesError() {
   return absl::FailedPreconditionError("the stream is read with ReadPiece");
@@ -57,8 +61,29 @@ void StreamEnd::StartRead(StreamReader reader) {
       return;
     }
   }
-  if (taken->first_unsettled) GiveCredits();
+  if (taken->must_settle) GiveCredits();
   Later(here, reader.With(HandedOver(std::move(taken->result))));
+}
+
+internal::ReadSlice StreamEnd::BeginReadSlice() {
+  if (Inherited()) return {};
+  std::lock_guard lock(mutex_);
+  if (link_ == nullptr || inbox_.unread() == 0) return {};
+  return {std::min(inbox_.unread(), kReadSliceMessages),
+          link_->context().clock->Now() + kReadSliceTime};
+}
+
+std::optional<Buffer> StreamEnd::ReadIfReady(const internal::ReadSlice& slice) {
+  if (Inherited()) return std::nullopt;
+  std::unique_lock lock(mutex_);
+  if (link_ == nullptr || inbox_.unread() == 0 || link_->context().clock->Now() >= slice.end)
+    return std::nullopt;
+  StreamInbox::Taken taken = *inbox_.Take();
+  lock.unlock();
+  if (taken.must_settle) GiveCredits();
+  Buffer& message = (*taken.result)->bytes;
+  HandOver(message);
+  return std::move(message);
 }
 
 void StreamEnd::EndRead(uint64_t number, const absl::Status& why) {
@@ -91,7 +116,7 @@ PieceResult StreamEnd::ReadBlocking(Timeout timeout) {
     taken = inbox_.Take();
   }
   if (taken.has_value()) {
-    if (taken->first_unsettled) GiveCredits();
+    if (taken->must_settle) GiveCredits();
     return HandedOver(std::move(taken->result));
   }
   std::optional<internal::Alarms::Id> alarm;
@@ -122,18 +147,20 @@ void StreamEnd::HandOver(const Buffer& message) const {
                                       std::memory_order_relaxed);
 }
 
-// The reader of the first message notifies the session. Until that happens, others only add to it.
+// Reports to the session all that has been read by the time when the I/O thread comes to it.
 void StreamEnd::GiveCredits() {
   Run([](StreamEnd& self, Session* session, StreamMux* mux) {
-    StreamInbox::Unsettled read;
+    Credits read;
     TimePoint now;
     {
       std::lock_guard lock(self.mutex_);
       read = self.inbox_.Settle();
       // Without a mux this may be any thread, and the link has gone down.
-      if (mux != nullptr && self.link_ != nullptr) now = self.link_->Now();
+      if (mux == nullptr) return;
+      if (self.link_ != nullptr) now = self.link_->Now();
+      self.inbox_.SettleAfter(session->UntilGrant(*mux, read));
     }
-    if (mux != nullptr) session->Consumed(mux, read.messages, read.bytes, now);
+    session->Consumed(mux, read.messages, read.bytes, now);
   });
 }
 
@@ -167,6 +194,7 @@ void StreamEnd::Arrive(BytesView payload, bool last) {
   StreamReader reader;
   Link* link;
   Buffer bytes;
+  Credits read;
   bool fits;
   {
     std::lock_guard lock(mutex_);
@@ -182,6 +210,8 @@ void StreamEnd::Arrive(BytesView payload, bool last) {
     if (fits) {
       reader = inbox_.TakeReader();
       if (!reader) return inbox_.Put({std::move(bytes), last});
+      read = {last ? 1u : 0u, payload.size() + PayloadRef(bytes).attached_bytes()};
+      inbox_.SettleAfter(link->session().UntilGrant(*mux_, read));
     }
   }
   if (!fits) {
@@ -193,8 +223,7 @@ void StreamEnd::Arrive(BytesView payload, bool last) {
                 "max_buffered_bytes, or this caller's share of it, is held by unread messages"),
             Delivery::kMaybeExecuted));
   }
-  const size_t size = payload.size() + PayloadRef(bytes).attached_bytes();
-  link->session().Consumed(mux_, last ? 1 : 0, size, link->Now());
+  link->session().Consumed(mux_, read.messages, read.bytes, link->Now());
   HandOver(bytes);
   reader.Complete(&link->loop().io(), std::optional<Piece>({std::move(bytes), last}));
 }

@@ -33,6 +33,7 @@ void StreamEnd::StartWrite(PayloadRef payload, OutgoingMessage message, WriteHan
   std::shared_ptr<Link> link;
   {
     std::unique_lock lock(mutex_);
+    SettleBeforeWrite(lock);
     here = LinkHere();
     if (here == nullptr && WriteAhead(lock, payload, message)) {
       return Later(nullptr, handler.With(absl::OkStatus()));
@@ -102,6 +103,13 @@ void StreamEnd::SendOrBlock(Link* here, Session* session, StreamMux* mux, Payloa
     return Later(here, handler.With(*std::move(status)));
   }
   blocked_write_ = {payload.Take(*pool_), *message, std::move(handler)};
+}
+
+void StreamEnd::SettleBeforeWrite(std::unique_lock<std::mutex>& lock) {
+  if (!inbox_.ClaimSettling()) return;
+  lock.unlock();
+  GiveCredits();
+  lock.lock();
 }
 
 bool StreamEnd::WriteAhead(std::unique_lock<std::mutex>& lock, PayloadRef payload,
@@ -282,7 +290,11 @@ absl::Status StreamEnd::WriteBlockingFor(PayloadRef payload, std::optional<bool>
 absl::Status StreamEnd::WriteBlocking(PayloadRef payload, OutgoingMessage message,
                                       Timeout timeout) {
   if (absl::Status error = home_.loops->CheckMayBlock(); !error.ok()) return error;
-  if (std::unique_lock lock(mutex_); WriteAhead(lock, payload, message)) return absl::OkStatus();
+  {
+    std::unique_lock lock(mutex_);
+    SettleBeforeWrite(lock);
+    if (WriteAhead(lock, payload, message)) return absl::OkStatus();
+  }
   std::optional<internal::Alarms::Id> alarm;
   absl::Status status = BlockingCall<absl::Status>([&](auto handler) {
     StartWrite(payload, message, WriteHandler(std::move(handler)));

@@ -1,5 +1,7 @@
 #include "grid/runtime/link/stream_inbox.h"
 
+#include <algorithm>
+
 namespace grid {
 
 void StreamReader::Complete(asio::io_context* io, PieceResult result) {
@@ -17,7 +19,11 @@ std::optional<StreamInbox::Taken> StreamInbox::Take() {
     std::optional<Piece> piece(pieces_.PopFront());
     if (piece->last) ++unsettled_.messages;
     unsettled_.bytes += piece->bytes.size() + PayloadRef(piece->bytes).attached_bytes();
-    return Taken{std::move(piece), !std::exchange(has_unsettled_, true)};
+    // Limit the unsettled bytes, because they still count towards the peer's share of memory.
+    constexpr uint64_t kMostBytes = 64 << 10;
+    const bool due = pieces_.empty() || unsettled_.messages >= settle_after_.messages ||
+                     unsettled_.bytes >= std::min(settle_after_.bytes, kMostBytes);
+    return Taken{std::move(piece), due && ClaimSettling()};
   }
   if (!closed_.has_value()) return std::nullopt;
   if (closed_->ok()) return Taken{PieceResult(std::nullopt)};
@@ -42,9 +48,9 @@ void StreamInbox::Close(const absl::Status& why) {
   if (!closed_.has_value() || closed_->ok()) closed_ = why;
 }
 
-StreamInbox::Unsettled StreamInbox::Settle() {
-  has_unsettled_ = false;
-  return std::exchange(unsettled_, Unsettled());
+Credits StreamInbox::Settle() {
+  settling_ = false;
+  return std::exchange(unsettled_, Credits());
 }
 
 }  // namespace grid

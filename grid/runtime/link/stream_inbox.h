@@ -15,6 +15,7 @@
 
 #include "absl/status/status.h"
 #include "grid/base/ring.h"
+#include "grid/mux/flow_control.h"
 #include "handlers/stream.h"
 #include "serialization/bytes.h"
 
@@ -47,12 +48,7 @@ class StreamInbox {
  public:
   struct Taken {
     PieceResult result;
-    bool first_unsettled = false;  // the first read since Settle: the session must be told
-  };
-  // What was read, and is to be reported to the session for credit.
-  struct Unsettled {
-    uint32_t messages = 0;  // that ended
-    size_t bytes = 0;
+    bool must_settle = false;  // the session must be notified; at most once before each Settle
   };
 
   // The oldest piece; behind the last, how the stream ended; nothing while the reader has to wait.
@@ -77,15 +73,22 @@ class StreamInbox {
   void Close(const absl::Status& why);
 
   // What Take has returned since the last Settle.
-  Unsettled Settle();
+  Credits Settle();
+  // While pieces wait, Take asks for Settle only after so much was read. Waking the I/O thread
+  // earlier would take the core from the reader again and again.
+  void SettleAfter(Credits read) { settle_after_ = read; }
+  // True if there are reads for which no Settle was asked yet. The caller must then cause one.
+  bool ClaimSettling() {
+    return (unsettled_.messages > 0 || unsettled_.bytes > 0) && !std::exchange(settling_, true);
+  }
 
  private:
   Ring<Piece> pieces_;  // allocates nothing while the stream is idle
   std::optional<absl::Status> closed_;
   StreamReader reader_;
   uint64_t reader_number_ = 0;
-  bool has_unsettled_ = false;
-  Unsettled unsettled_;
+  bool settling_ = false;  // Settle was asked for
+  Credits unsettled_ = {}, settle_after_ = {};
 };
 
 }  // namespace grid

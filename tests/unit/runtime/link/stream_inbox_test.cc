@@ -17,7 +17,7 @@ class StreamInboxTest : public ::testing::Test {
   std::string Take() {
     std::optional<StreamInbox::Taken> taken = inbox_.Take();
     if (!taken.has_value()) return "wait";
-    first_unsettled_ = taken->first_unsettled;
+    must_settle_ = taken->first_unsettled;
     if (!taken->result.ok()) return std::string(taken->result.status().message());
     if (!taken->result->has_value()) return "end";
     const Piece& piece = **taken->result;
@@ -26,7 +26,7 @@ class StreamInboxTest : public ::testing::Test {
 
   const std::shared_ptr<BufferPool> pool_ = BufferPool::Create();
   StreamInbox inbox_;
-  bool first_unsettled_ = false;
+  bool must_settle_ = false;
 };
 
 TEST_F(StreamInboxTest, Pieces_ComeInTheirOrder) {
@@ -68,19 +68,19 @@ TEST_F(StreamInboxTest, Settle_TakesWhatWasReadSinceTheLast) {
   Put("three", true);
   Put("x", true);
   Take();
-  EXPECT_TRUE(first_unsettled_);
+  EXPECT_TRUE(must_settle_);
   Take();
-  EXPECT_FALSE(first_unsettled_);
-  const StreamInbox::Unsettled two = inbox_.Settle();
+  EXPECT_FALSE(must_settle_);
+  const Credits two = inbox_.Settle();
   EXPECT_EQ(two.messages, 1u);
   EXPECT_EQ(two.bytes, 8u);
   Take();
-  EXPECT_TRUE(first_unsettled_);
+  EXPECT_TRUE(must_settle_);
   EXPECT_EQ(inbox_.Settle().bytes, 1u);
   EXPECT_EQ(inbox_.Settle().bytes, 0u);
   inbox_.Close(absl::OkStatus());
   Take();
-  EXPECT_FALSE(first_unsettled_) << "the end is no credit";
+  EXPECT_FALSE(must_settle_) << "the end is no credit";
 }
 
 TEST_F(StreamInboxTest, Reader_IsTakenOnceAndByItsNumber) {
@@ -113,6 +113,21 @@ TEST_F(StreamInboxTest, ErrorDoesNotDiscardUnreadPieces) {
   EXPECT_EQ(Take(), "part");
   EXPECT_EQ(Take(), "lost");
   EXPECT_EQ(pool_->Stats().bytes_in_use, 0u);
+}
+
+TEST(StreamInbox, AsksForSettlingWhenCreditIsDue_After64KiB_OrWhenEmpty) {
+  StreamInbox inbox;
+  for (int i = 0; i < 100; ++i) inbox.Put({Buffer::CopyOf(Bytes(1024)), true});
+  const auto reads_until_asked = [&](Credits until_grant) {
+    inbox.SettleAfter(until_grant);
+    for (bool asked = false; !asked;) asked = inbox.Take().value().must_settle;
+    return inbox.Settle().messages;
+  };
+  EXPECT_EQ(reads_until_asked({5, 1 << 20}), 5u);
+  EXPECT_EQ(reads_until_asked({500, 3000}), 3u);
+  EXPECT_EQ(reads_until_asked({500, 1 << 20}), 64u);
+  EXPECT_EQ(reads_until_asked({500, 1 << 20}), 28u);
+  EXPECT_FALSE(inbox.ClaimSettling());
 }
 
 }  // namespace

@@ -1,0 +1,150 @@
+// Readers whose messages have already arrived: their credit, and their share of the executor.
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/co_spawn.hpp>
+#include <functional>
+#include <optional>
+
+#include "handlers/typed_stream.h"
+#include "tests/scenario/scenario.h"
+
+namespace grid {
+namespace {
+
+// The parameter says whether the handler's end reads. The other end fills a window of 400 messages.
+class StreamReaders : public ScenarioTest, public ::testing::WithParamInterface<bool> {
+ protected:
+  using End = TypedStream<int, int>;
+  static constexpr int kWindow = 400;
+
+  void SetUp() override {
+    static constexpr HandlerId kKeep{90};
+    MakeAndStart({.setup = [this](int, Manager& manager) {
+      const auto keep = [this](Stream stream, RequestContext&) {
+        handler_.emplace(std::move(stream));
+      };
+      ASSERT_TRUE(
+          manager
+              .RegisterStream({.id = kKeep, .in_capacity = 4, .window = {.messages = kWindow}},
+                              StreamStarter(keep))
+              .ok());
+    }});
+    caller_.emplace(
+        cluster()
+            .Peer(0, 1)
+            .OpenStream(kKeep, BytesView(),
+                        {.has_input = true, .in_capacity = 4, .window = {.messages = kWindow}})
+            .value());
+    ASSERT_TRUE(cluster().RunUntil([&] { return handler_.has_value(); }, seconds(1)));
+    cluster().Spawn(WriteNumbers());
+    ASSERT_EQ(Granted(), 0);
+  }
+  void TearDown() override {
+    caller_->Cancel();
+    cluster().RunFor(seconds(1));
+    caller_.reset();
+    handler_.reset();
+    ScenarioTest::TearDown();
+  }
+
+  End& reader() { return GetParam() ? *handler_ : *caller_; }
+  asio::awaitable<void> WriteNumbers() {
+    End& writer = GetParam() ? *caller_ : *handler_;
+    for (;; ++written_) {
+      const absl::Status status = co_await writer.Write(written_);
+      if (!status.ok()) break;
+    }
+  }
+  int Granted() {
+    cluster().RunFor(seconds(1));
+    return written_ - kWindow;
+  }
+  void Read(int count) {
+    for (const int end = read_ + count; read_ < end; ++read_) {
+      testing::Probe<End::Result> next("Read");
+      reader().Read(next.Handler());
+      ASSERT_TRUE(cluster().RunUntil([&] { return next.done(); }, seconds(1)));
+      ASSERT_EQ(next.value().value(), read_);
+    }
+  }
+  // Runs Results until `each` has cancelled it.
+  void RunResults(const std::function<void()>& each) {
+    bool ended = false;
+    const auto take = [&](int number) {
+      EXPECT_EQ(number, read_++);
+      each();
+      return absl::OkStatus();
+    };
+    asio::co_spawn(
+        cluster().io(), reader().Results(take),
+        asio::bind_cancellation_slot(
+            signal_.slot(), [&](const std::exception_ptr&, const absl::Status&) { ended = true; }));
+    ASSERT_TRUE(cluster().RunUntil([&] { return ended; }, seconds(10)));
+  }
+  void CancelAt(int count) {
+    if (read_ == count) signal_.emit(asio::cancellation_type::terminal);
+  }
+
+  std::optional<End> caller_, handler_;
+  asio::cancellation_signal signal_;
+  int written_ = 0, read_ = 0;
+};
+
+TEST_P(StreamReaders, CreditFollowsExactlyHalfOfTheWindow) {
+  for (int half = 0; half < 3; ++half) {
+    Read(kWindow / 2 - 1);
+    EXPECT_EQ(Granted(), half * kWindow / 2);
+    Read(1);
+    EXPECT_EQ(Granted(), read_);
+  }
+}
+
+TEST_P(StreamReaders, WriteCarriesTheCreditOfEarlierReads) {
+  Read(kWindow / 4 + 7);
+  EXPECT_EQ(Granted(), 0);
+  reader().Write(1, [](const absl::Status& status) { EXPECT_TRUE(status.ok()); });
+  EXPECT_EQ(Granted(), read_);
+}
+
+TEST_P(StreamReaders, CancelledResultsLeavesTheNextMessageAndGivesItsCredit) {
+  RunResults([&] { CancelAt(kWindow / 2 + 3); });
+  EXPECT_EQ(read_, kWindow / 2 + 3);
+  EXPECT_EQ(Granted(), kWindow / 2);
+  Read(1);
+}
+
+// Each call of poll_one runs one time slice of a reader that has an io_context of its own.
+TEST_P(StreamReaders, ResultsYieldsAfterItsSlice_AfterASlowCallback_AndAtAStop) {
+  asio::io_context own;
+  std::function<void()> each = [] {};
+  absl::Status status;
+  const auto take = [&](int number) {
+    EXPECT_EQ(number, read_++);
+    each();
+    return status;
+  };
+  const auto next_slice = [&] {
+    const int before = read_;
+    while (read_ == before && own.poll_one() > 0) cluster().Drain();
+    return read_ - before;
+  };
+  asio::co_spawn(own, reader().Results(take),
+                 [](const std::exception_ptr&, const absl::Status& end) {
+                   EXPECT_TRUE(absl::IsAborted(end)) << end;
+                 });
+  EXPECT_EQ(next_slice(), 65);
+  each = [&] { cluster().RunFor(microseconds(50)); };
+  EXPECT_EQ(next_slice(), 1);
+  each = [&] { own.stop(); };
+  EXPECT_EQ(next_slice(), 1);
+  own.restart();
+  each = [&] {
+    if (read_ == 70) status = absl::AbortedError("enough");
+  };
+  EXPECT_EQ(next_slice(), 3);
+  own.poll();
+}
+
+INSTANTIATE_TEST_SUITE_P(BothEnds, StreamReaders, ::testing::Bool());
+
+}  // namespace
+}  // namespace grid
