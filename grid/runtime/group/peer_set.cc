@@ -277,8 +277,12 @@ std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
     const auto open = member.open_streams.find(handler.value());
     return member.outstanding + (open != member.open_streams.end() ? open->second : 0);
   };
-  return **std::min_element(usable.begin(), usable.end(),
-                            [&](const auto* a, const auto* b) { return load(a) < load(b); });
+  // Keep a peer that refuses streams to its own turn, because its load is always low.
+  const auto* least = usable.front();
+  for (const auto* one : usable) {
+    if (load(one) < load(least) && !(*one)->refusing.contains(handler.value())) least = one;
+  }
+  return *least;
 }
 
 void PeerSet::BeginStream(ChosenPeer& to, HandlerId handler, bool may_probe) {
@@ -361,6 +365,11 @@ void PeerSet::OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl:
   std::lock_guard lock(mutex_);
   const auto open = to.member().open_streams.find(handler.value());
   if (--open->second == 0) to.member().open_streams.erase(open);
+  if (outcome.ok()) {
+    to.endpoint->refusing.erase(handler.value());
+  } else if (failed ? counts : !absl::IsCancelled(outcome)) {
+    to.endpoint->refusing.insert(handler.value());
+  }
   if (to.period != to.endpoint->stream_health.period()) return;
   if (to.stream_probe == to.endpoint->stream_probe) EndStreamProbe(*to.endpoint);
   if (counts) LearnFromStream(*to.subroute, *to.endpoint, failed);

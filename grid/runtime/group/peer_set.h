@@ -23,6 +23,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
 #include "grid/base/retry_budget.h"
@@ -83,7 +84,8 @@ struct GroupEndpoint {
   PeerHealth health, stream_health;
   uint64_t stream_probe = 0;  // the turn of the stream that probes it; 0: none
   TimePoint stream_probe_began;
-  PeerSilence silence;  // of all handlers together
+  absl::flat_hash_set<uint16_t> refusing;  // the handlers whose last stream ended with an error
+  PeerSilence silence;                     // of all handlers together
   // For each handler that has lost to a hedge here. Reads from a disk may hang while its page cache
   // still accepts writes, so only a response of the same handler ends this silence.
   std::map<HandlerId, PeerSilence> handler_silence;

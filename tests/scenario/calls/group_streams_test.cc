@@ -169,6 +169,18 @@ TEST_F(GroupStreamsTest, LeastOutstandingCountsOpenStreamsOnlyForTheirHandler) {
   EXPECT_THAT(Streams(least, 30, milliseconds(10), kWatch), Each(10));
 }
 
+TEST_F(GroupStreamsTest, LeastOutstandingGivesARefusingPeerOnlyItsShare) {
+  const AnyPeer least = group_->Any(Routing::LeastOutstanding());
+  replicas_[0].keeps = replicas_[2].keeps = true;
+  for (const absl::Status& refusal :
+       {absl::NotFoundError("new disk"), absl::PermissionDeniedError("old rules")}) {
+    replicas_[1].streams_end = refusal;
+    EXPECT_LE(Streams(least, 30)[1], 11);
+    replicas_[1].streams_end = absl::OkStatus();
+    EXPECT_GE(Streams(least, 30)[1], 28);
+  }
+}
+
 TEST_F(GroupStreamsTest, WaitConnectedAwaitsANumberOfPeersAtOnce) {
   cluster().Kill(2);
   cluster().RunFor(milliseconds(10));
