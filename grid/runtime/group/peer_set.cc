@@ -277,10 +277,12 @@ std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
     const auto open = member.open_streams.find(handler.value());
     return member.outstanding + (open != member.open_streams.end() ? open->second : 0);
   };
-  // Keep a peer that refuses streams to its own turn, because its load is always low.
+  // Keep a peer that is down or refuses streams to its own turn, because its load is always low.
   const auto* least = usable.front();
   for (const auto* one : usable) {
-    if (load(one) < load(least) && !(*one)->refusing.contains(handler.value())) least = one;
+    if (load(one) < load(least) && !(*one)->refusing.contains(handler.value()) &&
+        PeerOf(*(*one)->member)->TakesCalls())
+      least = one;
   }
   return *least;
 }

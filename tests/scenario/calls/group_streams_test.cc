@@ -181,6 +181,14 @@ TEST_F(GroupStreamsTest, LeastOutstandingGivesARefusingPeerOnlyItsShare) {
   }
 }
 
+TEST_F(GroupStreamsTest, LeastOutstandingProbesAnAvoidedPeerBesideADeadOne) {
+  MakeStreamsAvoid(1);
+  cluster().Kill(2);
+  cluster().RunFor(seconds(5));
+  replicas_[0] = replicas_[1] = {.keeps = true, .sends = true};
+  EXPECT_GE(Streams(group_->Any(Routing::LeastOutstanding()), 60, milliseconds(100))[1], 15);
+}
+
 TEST_F(GroupStreamsTest, WaitConnectedAwaitsANumberOfPeersAtOnce) {
   cluster().Kill(2);
   cluster().RunFor(milliseconds(10));
