@@ -63,6 +63,12 @@ void PeerHealth::OnOutcome(const Outcome& outcome, const Position& at) {
   Pause(outcome, at);
 }
 
+void PeerHealth::Expire(TimePoint now) {
+  if (!avoided_ || probing_ || now - paused_until_.now < kLongestPause) return;
+  failure_rate_ = 0;
+  SetAvoided(false);
+}
+
 // Three successful probes undo the first avoidance. A peer that fails half of its calls soon passes
 // that test, so a relapse raises the bar.
 double PeerHealth::Bar() const { return relapses_ > 1 ? kEnoughEvidence : 2.0; }

@@ -261,6 +261,8 @@ std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
       EndStreamProbe(*endpoint);
       LearnFromStream(subroute, *endpoint, /*failed=*/false);
     }
+    // Forget an old fault, because a burst of streams is placed before its first probe ends.
+    endpoint->stream_health.Expire(at.now);
     const PeerHealth& health = endpoint->stream_health;
     const bool avoided = health.avoided() && !(tried.empty() && health.ProbeIsDue(at));
     if (!endpoint->left && !avoided && !Rotation<GroupEndpoint>::Among(tried, endpoint))

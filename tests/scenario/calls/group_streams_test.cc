@@ -143,6 +143,13 @@ TEST_F(GroupStreamsTest, SilentProbeEndsAfterASecond) {
   EXPECT_THAT(Streams(group_->Any(), 30), Each(10));
 }
 
+TEST_F(GroupStreamsTest, AvoidanceExpiresWithoutProbes) {
+  MakeStreamsAvoid(1);
+  replicas_[1].keeps = true;
+  cluster().RunFor(seconds(70));
+  EXPECT_THAT(Streams(group_->Any(), 30), Each(10));
+}
+
 TEST_F(GroupStreamsTest, OtherErrorsCancellationsAndDrainsAreNoFailures) {
   replicas_[0].streams_end = absl::NotFoundError("no such object");
   replicas_[1].keeps = replicas_[2].keeps = true;
