@@ -313,10 +313,12 @@ class MemoryNetwork::HostNetwork final : public Network {
   class MemoryListener final : public Listener {
    public:
     explicit MemoryListener(std::shared_ptr<ListenerState> state) : state_(std::move(state)) {}
-    uint16_t port() const override { return state_->address.port; }
+    uint16_t port() const override { return port_; }
+    void StopAccepting() override { state_.reset(); }
 
    private:
-    const std::shared_ptr<ListenerState> state_;
+    std::shared_ptr<ListenerState> state_;
+    const uint16_t port_ = state_->address.port;
   };
 
   const std::shared_ptr<Hub> hub_;

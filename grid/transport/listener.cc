@@ -102,8 +102,12 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
         [&](auto handler) { acceptor_.async_accept(io.get_executor(), std::move(handler)); });
   }
 
-  // From any thread.
+  // Both work from any thread, and more than once.
   void Stop() {
+    StopAccepting();
+    handshakes_.Stop();
+  }
+  void StopAccepting() {
     PostTo(*request_->ios[0], [self = shared_from_this()] {
       error_code ignored;
       self->uninherited_.reset();
@@ -115,7 +119,6 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
       self->acceptor_.close(ignored);
       self->pause_.Clear();
     });
-    handshakes_.Stop();
   }
 
  private:
@@ -197,6 +200,9 @@ class BeastListener final : public Listener {
   }
   uint16_t port() const override { return port_; }
   bool only_loopback() const override { return only_loopback_; }
+  void StopAccepting() override {
+    for (const auto& core : cores_) core->StopAccepting();
+  }
 
  private:
   const std::vector<std::shared_ptr<ListenerCore>> cores_;

@@ -247,6 +247,9 @@ class Listener {
   virtual uint16_t port() const = 0;  // the real one when the address said 0
   // Whether all its addresses are on the loopback interface.
   virtual bool only_loopback() const { return false; }
+  // Refuses new connections, and lets handshakes in progress go on. It must not run a callback
+  // before it returns. By default, the listener accepts until it is destroyed.
+  virtual void StopAccepting() {}
 };
 
 // One result of a DNS lookup.

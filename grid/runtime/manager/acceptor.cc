@@ -76,15 +76,15 @@ void Acceptor::Close() {
   const std::shared_ptr<Adopter> adopter = std::exchange(adopter_, nullptr);
   // Each takes itself out, under this lock, before it goes away.
   for (Incoming* incoming : std::exchange(incoming_, {})) incoming->Cancel();
+  std::vector<std::unique_ptr<Listener>> listeners = std::move(listeners_);
   lock.unlock();
-  CloseListeners();
+  listeners.clear();
   if (adopter != nullptr) adopter->Stop();
 }
 
-void Acceptor::CloseListeners() {
-  std::vector<std::unique_ptr<Listener>> listeners;  // destroyed without the lock
+void Acceptor::StopAccepting() {
   std::lock_guard lock(mutex_);
-  listeners.swap(listeners_);
+  for (const auto& listener : listeners_) listener->StopAccepting();
 }
 
 ListenRequest Acceptor::NewListenRequest() {

@@ -45,8 +45,8 @@ class Acceptor {
   void Open(const Activity& activity);
   // Ends the listeners and the handshakes, for good.
   void Close();
-  // Ends only the listeners that Listen has made. A shared listener or the program's own server goes on.
-  void CloseListeners();
+  // Closes the ports that Listen has opened. Handshakes, a shared listener and the program's own server go on.
+  void StopAccepting();
 
   absl::StatusOr<uint16_t> Listen(const std::string& address);
   // Whether Listen has succeeded for `address`; if that is empty, for any.

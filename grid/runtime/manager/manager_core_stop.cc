@@ -101,7 +101,7 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
   if (calls != nullptr) LogDrain(*this);
   // Refuse dials, so that a balancer without health checks passes over this server. Members must still
   // be able to connect, because running calls may need them.
-  if (HasDrainDelay() && ServesOnlyClients()) acceptor_.CloseListeners();
+  if (HasDrainDelay() && ServesOnlyClients()) acceptor_.StopAccepting();
   context_.loops->PostIfRunning(
       0, [self = shared_from_this(), activity, deadline] { self->StartDrainTimer(deadline); });
   const bool stay = KeepsClientsOnDrain();

@@ -14,10 +14,12 @@
 #include <future>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "grid/admin.h"
 #include "grid/node.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/testing/capture_log.h"
 #include "handlers/delivery.h"
 #include "handlers/single_handler.h"
@@ -122,6 +124,29 @@ TEST(Serve, AManagerIsNotReadyDuringItsDrainDelay) {
         ->time;
   };
   EXPECT_GE(time_of("draining") - time_of("leaving"), std::chrono::milliseconds(100));
+}
+
+TEST(Serve, ADrainThatClosesThePortLetsHandshakesFinish) {
+  const Names names;
+  ManagerOptions options{.local = names.node, .log = NullLog()};
+  options.timeouts.handshake = std::chrono::seconds(60);
+  Manager server(std::move(options));
+  ASSERT_TRUE(server.StartListening().ok());
+  const auto core = grid::internal::CoreAccess::Of(server);
+  core->SetDrainDelay(std::chrono::seconds(1));
+  const auto running_call = core->serving();  // holds the drain open
+
+  asio::ip::tcp::iostream early("127.0.0.1", PortOf(names.node));
+  early.expires_after(kLimit);
+  early << "GET /nothing HTTP/1.1\r\n" << std::flush;
+  ASSERT_TRUE(WaitUntil([&] { return server.Stats().handshakes_pending == 1; }));
+  server.Drain(std::chrono::seconds(60), [] {});
+  ASSERT_TRUE(
+      WaitUntil([&] { return asio::ip::tcp::iostream("127.0.0.1", PortOf(names.node)).fail(); }));
+  early << "Host: localhost\r\n\r\n" << std::flush;
+  std::string response;
+  std::getline(early, response);
+  EXPECT_THAT(response, ::testing::StartsWith("HTTP/1.1 404"));
 }
 
 TEST(Serve, SaysWhyItCantBegin) {
