@@ -313,7 +313,8 @@ void Dialer::Plan() {
   // The end of an attempt in flight plans the next one.
   if (dialling_ != nullptr || exchange_ != nullptr) return;
   TimePoint next = not_before_;
-  if (no_listener_ && peer_.IsInDemand()) next = std::min(next, started_ + first_pause_);
+  if (no_listener_ && peer_.IsInDemand() && (!beside_ || peer_.HasWaiters()))
+    next = std::min(next, started_ + first_pause_);
   if (in_vain_ == 0 && IsJoinerInDemand()) next = created_;
   timer_.Set(std::max(next, context_.clock->Now()));
 }

@@ -9,7 +9,7 @@
 // They do not move the regular attempts, by which retries count.
 //
 // Beside a draining server, attempts that reach that server again cost it a handshake. Their pauses grow
-// further, unless a call waits.
+// further, unless a call waits. Extra attempts need a waiting call too, because a drain may close the port early.
 //
 // Owned by its Peer. Every function must be called on the home loop of the Peer.
 #ifndef GRID_GRID_RUNTIME_MANAGER_DIALER_H_

@@ -781,6 +781,21 @@ TEST_F(DrainingServer, DialsThatLeadBackToItSlowDown_UntilACallWaitsOrTheConnect
   }
 }
 
+TEST_F(DrainingServer, DialsToItsClosedPortKeepTheUsualPauses) {
+  Make({}, {.drain_delay = seconds(1)});
+  service_->Start(3);
+  Run();
+  Drain();
+  const Connection server = cluster().manager(3).Connection(kFront);
+  for (int i = 0; i < 100; ++i) {
+    kCall.Call(server, 0, {}, [](const absl::StatusOr<int>& reply) { EXPECT_FALSE(reply.ok()); });
+    cluster().RunFor(milliseconds(100));
+  }
+  EXPECT_LE(dials(), 15u);
+  service_->Balance({1});
+  EXPECT_TRUE(Moves());
+}
+
 TEST_F(DrainingServer, AnIdleClientDialsOnce_AtTheFirstNoticeOfANode) {
   for (const int next : {0, 1}) {
     Make({});
