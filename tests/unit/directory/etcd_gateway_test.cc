@@ -149,6 +149,21 @@ TEST_F(EtcdGatewayTest, AFailedLoginFailsOnlyItsOwnRequests_AndATimeoutLengthens
   EXPECT_GT(http_->asked.at(2).limit, seconds(30));
 }
 
+TEST_F(EtcdGatewayTest, ALostLoginAtTheOnlyEndpointEndsWithinTheLease_AndTheNextMayBeSlow) {
+  auto http = std::make_unique<FakeHttp>();
+  http_ = http.get();
+  gateway_ = std::make_unique<EtcdGateway>(
+      io_, clock_, EtcdOptions{.endpoints = {"http://a:1"}, .user = "root", .password = "p"},
+      std::move(http));
+  Begin(seconds(2));
+  EXPECT_EQ(http_->asked.at(0).limit, seconds(5));
+  Wait(seconds(5));
+  RespondTo(0, {504, "timeout"});
+  Begin(seconds(2));
+  ASSERT_THAT(Targets(), ElementsAre(kLogin, kLogin));
+  EXPECT_EQ(http_->asked[1].limit, seconds(30));
+}
+
 TEST_F(EtcdGatewayTest, WithoutUsersItGoesOnWithoutAToken) {
   const Said off{400, R"({"error":"etcdserver: authentication is not enabled","code":9})"};
   EXPECT_TRUE(Ask({off, kDone}).ok());

@@ -267,15 +267,17 @@ void EtcdGateway::Send(HttpPost post, const json::object& body, Done done) {
 void EtcdGateway::Login(Duration connect_limit) {
   const std::string password =
       options_.current_password != nullptr ? options_.current_password() : options_.password;
-  Send({.target = "/v3/auth/authenticate", .limit = login_limit_, .connect_limit = connect_limit},
+  const Duration limit = std::max(login_limit_, connect_limit);
+  Send({.target = "/v3/auth/authenticate", .limit = limit, .connect_limit = connect_limit},
        {{"name", options_.user}, {"password", password}},
        [this, endpoint = endpoint_,
         deadline = Now() + login_limit_](const absl::StatusOr<json::object>& answer) {
          logins_.erase(endpoint);
          if (answer.ok()) {
-           login_limit_ = kFirstLoginLimit;
+           login_limit_ = first_login_limit_;
          } else if (Now() >= deadline) {
-           login_limit_ = std::min<Duration>(2 * login_limit_, kLongestLoginLimit);
+           login_limit_ =
+               std::clamp<Duration>(2 * login_limit_, kFirstLoginLimit, kLongestLoginLimit);
          }
          ResumeWaiters(endpoint, TakeToken(answer));
        });

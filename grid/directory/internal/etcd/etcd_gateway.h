@@ -116,6 +116,8 @@ class EtcdGateway {
   };
 
   static constexpr std::chrono::seconds kFirstLoginLimit{30}, kLongestLoginLimit{120};
+  // No other endpoint makes up for a lost login, so the first one must end before the lease does.
+  static constexpr std::chrono::seconds kFirstLoginLimitOfSoleEndpoint{5};
 
   // Ask, without noting a write.
   void Request(std::string target, json::object body, Duration limit, Done done);
@@ -143,7 +145,9 @@ class EtcdGateway {
   size_t endpoint_ = 0;
   std::string token_;
   std::set<size_t> logins_;  // the endpoints with a login in flight
-  Duration login_limit_ = kFirstLoginLimit;
+  const Duration first_login_limit_ =
+      options_.endpoints.size() > 1 ? kFirstLoginLimit : kFirstLoginLimitOfSoleEndpoint;
+  Duration login_limit_ = first_login_limit_;
   std::list<Waiter> waiters_;
   bool users_off_ = false;  // etcd has said that authentication is off
   std::map<uint64_t, std::unique_ptr<HttpExchange>> exchanges_;
