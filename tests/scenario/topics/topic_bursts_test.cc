@@ -98,6 +98,38 @@ TEST_F(TopicBurstsTest, SteadyTopicDoesNotWaitForAcknowledgementsOnALongLink) {
     EXPECT_LT(fleet.lines[i].took, milliseconds(110)) << i;
 }
 
+TEST_F(TopicBurstsTest, SlowHandlersOfOneMemberShareFrames) {
+  constexpr size_t kLines = 20, kLineBytes = 30'000;
+  Fleet fleet({.network = Fleet::WithRoundTrip(milliseconds(2))});
+  for (int i = 0; i < 20; ++i)
+    fleet.Subscribe({.filters = {"room/1"}, .work = milliseconds(100 + 5 * i)});
+  fleet.WarmUp({"room/1"}, kOtherHost);
+  for (int i = 0; i < 4; ++i) fleet.Publish("room/1", kOtherHost);
+  fleet.Finish();
+  const uint64_t before = fleet.simulation.cluster().network().stats().bytes;
+  for (size_t i = 0; i < kLines; ++i) {
+    fleet.Publish("room/1", kOtherHost, kLineBytes);
+    fleet.simulation.RunFor(milliseconds(20));
+  }
+  fleet.Finish();
+  EXPECT_LT(fleet.simulation.cluster().network().stats().bytes - before, 2 * kLines * kLineBytes);
+  EXPECT_EQ(fleet.FirstError(), absl::OkStatus());
+}
+
+TEST_F(TopicBurstsTest, PauseOfAHandlerCostsTheNextMessageNoRoundTrip) {
+  Fleet fleet(FarApart());
+  Listener& listener = fleet.Subscribe({.filters = {"room/1"}});
+  fleet.WarmUp({"room/1"}, kOtherHost);
+  for (int i = 0; i < 4; ++i) fleet.Publish("room/1", kOtherHost);
+  fleet.Finish();
+  listener.work = milliseconds(600);
+  fleet.Publish("room/1", kOtherHost);
+  fleet.simulation.RunFor(milliseconds(400));
+  listener.work = Duration(0);
+  fleet.Publish("room/1", kOtherHost);
+  EXPECT_LT(fleet.Finish(), milliseconds(350)) << "the rest of the pause, and one round trip";
+}
+
 TEST_F(TopicBurstsTest, IdleTopicStreamsSlowNoUploadInEitherDirection) {
   Fleet fleet(FarApart());
   for (const int node : {kHost, kOtherHost})

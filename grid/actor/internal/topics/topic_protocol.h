@@ -93,8 +93,9 @@ struct TopicAck {
   // The next message of each of these has failed. The slot is gone, and its later messages were
   // not executed, so the publisher can retry without breaking the order.
   std::vector<SlotFailure> failed = {};
-  bool takes_meta = false;  // the member reads TopicHeader::meta
-  MSGPACK_DEFINE_ARRAY(done, failed, takes_meta);
+  bool takes_meta = false;      // the member reads TopicHeader::meta
+  bool sends_receipts = false;  // an acknowledgement soon follows each frame, even an empty one
+  MSGPACK_DEFINE_ARRAY(done, failed, takes_meta, sends_receipts);
 };
 
 struct TopicMessage {

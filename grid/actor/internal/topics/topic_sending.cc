@@ -18,8 +18,6 @@ constexpr std::chrono::seconds kIdleStream{60};
 // A burst of this size opens a stream too, because each request costs a round trip. The limit for the whole
 // node leaves most of max_inflight to calls.
 constexpr size_t kBurst = 3, kMostStreamsForBursts = 10'000;
-// An acknowledgement is overdue after two round trips and this time.
-constexpr std::chrono::milliseconds kAckMargin{50};
 // Up to these, a request for each subscriber costs less than one stream for all of them.
 constexpr size_t kFewSubscribers = 4, kSmallBytes = 4096;
 
@@ -280,15 +278,12 @@ void PublisherCore::SendFrames(TopicMember& member, const Subscribers& ready) {
   std::vector<const TopicItem*> items;
   // What is in flight can't be dropped any more, so most of a slow subscriber's queue stays here.
   const size_t most = waits_for_slow_ ? kMaxMessagesPerFrame : (options_.max_behind + 3) / 4;
-  const TimePoint overdue =
-      Now() + to_->policy().deadline - 2 * member.stream.round_trip() - kAckMargin;
+  // Keep messages back from a silent member, because those in flight are lost with the connection.
+  const bool silent = member.stream.IsSilent();
   for (const SubscriberPtr& one : ready) {
     TopicSubscriber& subscriber = *one;
-    // Keep messages back from a silent subscriber, because those in flight are lost with the connection.
-    const bool silent = subscriber.presence.stalled() ||
-                        (subscriber.queue.sent() > 0 && subscriber.deadline < overdue);
     items.clear();
-    if (subscriber.queue.Send(silent ? 1 : most, items)) MarkReady(one);
+    if (subscriber.queue.Send(silent ? 1 : most, items) || silent) MarkReady(one);
     if (items.empty()) continue;
     if (subscriber.queue.slot() == 0) {
       const Target& target = subscriber.target->target;
@@ -363,6 +358,7 @@ void PublisherCore::OnRead(const MemberPtr& member, const std::shared_ptr<Stream
 
 absl::Status PublisherCore::TakeAck(TopicMember& member, const TopicAck& ack) {
   if (member.stream.state() == TopicStream::State::kUnconfirmed) member.stream.OnConfirmed(Now());
+  member.stream.OnAck(ack);
   for (const auto& [slot, count] : ack.done) {
     const auto found = member.slots.find(slot);
     if (found == member.slots.end()) continue;

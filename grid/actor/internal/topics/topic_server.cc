@@ -17,6 +17,8 @@ namespace {
 // An acknowledgement waits for the actors' threads to come to it, so that it covers many messages.
 // A handler that ends later than this sends it by itself.
 constexpr std::chrono::milliseconds kLongestAckDelay{1};
+// A frame is answered within this time, so that a slow handler does not look like a silent member.
+constexpr std::chrono::milliseconds kReceiptDelay{25};
 
 // For the frames of all streams. Beyond it, publishers send their messages one by one, which the
 // subscribers' mailboxes bound.
@@ -34,6 +36,9 @@ void TopicServer::Session::OnRead(ReadResult read) {
   if (!read->has_value()) return Stop(kLongestStop);
   std::unique_lock lock(mutex_);
   const bool takes = taking_ = !stopping_;
+  unanswered_ = true;
+  if (takes && !std::exchange(receipt_alarm_, true))
+    server->runtime_->alarms->After(kReceiptDelay, IfAlive(this, &Session::SendReceipt));
   lock.unlock();
   // Discard the frame and read on, because the connection reserves no memory for unread ones.
   if (!takes) return Read();
@@ -172,6 +177,15 @@ void TopicServer::Session::PostFlush() {
   asio::defer(server->runtime_->threads, IfAlive(this, &Session::Flush));
 }
 
+void TopicServer::Session::SendReceipt() {
+  std::unique_lock lock(mutex_);
+  receipt_alarm_ = false;
+  if (!unanswered_) return;
+  must_ack_ = true;
+  lock.unlock();
+  Flush();
+}
+
 void TopicServer::Session::Flush() {
   std::unique_lock lock(mutex_);
   flush_posted_ = false;
@@ -180,12 +194,12 @@ void TopicServer::Session::Flush() {
   if (stopping_) {
     for (const auto& [slot, cursor] : cursors_) progressed_.push_back(cursor);
   }
-  TopicAck ack{.takes_meta = true};
+  TopicAck ack{.takes_meta = true, .sends_receipts = true};
   const std::vector<CursorPtr> progressed = std::exchange(progressed_, {});
   for (const CursorPtr& cursor : progressed) {
     if (!cursor->Acknowledge(ack)) cursors_.erase(cursor->target().slot);
   }
-  if (std::exchange(greeted_, true) && ack.done.empty() && ack.failed.empty()) {
+  if (!std::exchange(must_ack_, false) && ack.done.empty() && ack.failed.empty()) {
     const auto settled = [](const auto& entry) { return entry.second->settled(); };
     if (stopped_ && std::all_of(cursors_.begin(), cursors_.end(), settled)) {
       return Finish(lock, absl::OkStatus());
@@ -193,6 +207,7 @@ void TopicServer::Session::Flush() {
     return lock.unlock();
   }
   writing_ = true;
+  unanswered_ = false;
   lock.unlock();
   Buffer bytes;
   Encode(ack, bytes).IgnoreError();  // numbers and bytes, which MessagePack has room for
@@ -203,7 +218,7 @@ void TopicServer::Session::OnWritten(const absl::Status& written) {
   if (!written.ok()) return Abort(written);
   std::unique_lock lock(mutex_);
   writing_ = false;
-  if (!stopping_) {
+  if (!stopping_ && !must_ack_) {
     if (!progressed_.empty()) PostFlush();
     return;
   }

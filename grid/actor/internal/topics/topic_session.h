@@ -107,6 +107,7 @@ class TopicServer::Session final : public CreationNumber,
   std::vector<Interception> Intercept(const Batch& batch, const std::string& name,
                                       std::span<const SlotMeta> meta) const;
   void PostFlush() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void SendReceipt();
   void StopCursors(bool now);
   void OnWritten(const absl::Status& written);
   // Finishes the stream, unless a frame is being taken: that needs the stream's context.
@@ -120,7 +121,9 @@ class TopicServer::Session final : public CreationNumber,
   std::mutex mutex_;
   std::map<uint64_t, CursorPtr> cursors_ ABSL_GUARDED_BY(mutex_);  // by slot
   std::vector<CursorPtr> progressed_ ABSL_GUARDED_BY(mutex_);
-  bool greeted_ ABSL_GUARDED_BY(mutex_) = false;
+  bool must_ack_ ABSL_GUARDED_BY(mutex_) = true;     // even without progress
+  bool unanswered_ ABSL_GUARDED_BY(mutex_) = false;  // no acknowledgement since the last frame
+  bool receipt_alarm_ ABSL_GUARDED_BY(mutex_) = false;
   bool flush_posted_ ABSL_GUARDED_BY(mutex_) = false;
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
   bool taking_ ABSL_GUARDED_BY(mutex_) = false;

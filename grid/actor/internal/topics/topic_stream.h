@@ -29,12 +29,16 @@ class TopicStream {
   const std::shared_ptr<Stream>& get() const { return stream_; }  // null before kUnconfirmed
   const std::shared_ptr<FrameInterceptor>& interceptor() const { return interceptor_; }
   TimePoint used() const { return used_; }
-  Duration round_trip() const { return round_trip_; }  // of the opening
   bool has_changes() const { return !changes_.empty(); }
   bool has_frames() const { return !frames_.empty(); }
   bool MayOpen() const { return state_ == State::kNone && used_ >= next_open_; }
+  bool IsSilent() const { return gets_receipts_ && ack_due_ < used_; }
 
   void OnUsed(TimePoint now) { used_ = now; }
+  void OnAck(const TopicAck& ack) {
+    gets_receipts_ = ack.sends_receipts;
+    ack_due_ = TimePoint::max();
+  }
   void CountRequests(size_t publications, size_t deliveries) {
     publications_ += publications;
     deliveries_ += deliveries;
@@ -57,6 +61,7 @@ class TopicStream {
   void Skip(SlotNumber message) { changes_.skipped.push_back(message); }
   void AddFrame(std::vector<uint64_t> slots, const std::vector<const TopicItem*>& items) {
     GRID_INVARIANT(state_ == State::kIdle);
+    if (ack_due_ == TimePoint::max()) ack_due_ = used_ + 2 * round_trip_ + kAckMargin;
     TopicHeader header = std::exchange(changes_, {});
     header.to = std::move(slots);
     size_t bytes = 0;
@@ -104,6 +109,8 @@ class TopicStream {
   // A topic is busy at a member with so many publications or deliveries within this time.
   static constexpr size_t kBusyPublications = 16, kBusyDeliveries = 64;
   static constexpr std::chrono::seconds kBusyWithin{1};
+  // An acknowledgement is overdue after two round trips and this time.
+  static constexpr std::chrono::milliseconds kAckMargin{50};
 
   void Move(State from, State to) {
     GRID_INVARIANT(state_ == from);
@@ -116,7 +123,9 @@ class TopicStream {
   std::list<Buffer, RecyclingAllocator<Buffer>> frames_;  // not yet written
   TopicHeader changes_;
   TimePoint used_ = {}, counted_from_ = {}, next_open_ = TimePoint::min();
-  Duration round_trip_ = {};
+  Duration round_trip_ = {};  // of the opening
+  TimePoint ack_due_ = TimePoint::max();
+  bool gets_receipts_ = false;
   size_t publications_ = 0, deliveries_ = 0;  // without a stream, since `counted_from_`
 };
 
