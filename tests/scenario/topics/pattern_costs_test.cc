@@ -180,6 +180,17 @@ TEST_F(PatternCostsTest, QuietTopicsGoOnExpectingASubscriberWhoseMemberHasStoppe
   EXPECT_FALSE(known.expired());
 }
 
+TEST_F(PatternCostsTest, QuietTopicsGoOnExpectingASubscriberWhoseMemberHasCrashed) {
+  Fleet fleet({});
+  fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});
+  MakePublishers(fleet, Slow::kWaitFor);
+  const std::weak_ptr<internal::Candidate> known = SubscriptionOfTheActor(fleet);
+  fleet.simulation.Crash(kHost);
+  fleet.simulation.RunFor(seconds(130));
+  EXPECT_FALSE(known.expired());
+  EXPECT_EQ(Flood(fleet), 19u);
+}
+
 TEST_F(PatternCostsTest, QuietTopicsReleaseAnEndedSubscriberAndKeepTheOthers) {
   Fleet fleet({});
   Listener& leaves = fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});

@@ -120,6 +120,10 @@ void LoadBalancer::RemovePattern(const CandidatePtr& candidate) {
   std::set<Key>& keys = by_pattern_[candidate->pattern->text];
   keys.erase({candidate->target.name, candidate->target.epoch});
   if (keys.empty()) by_pattern_.erase(candidate->pattern->text);
+  // Go on expecting the subscriber of a failed member, because it may return at any time.
+  const auto& health = candidate->group_health;
+  if (health != nullptr && (*health == MemberHealth::kSuspect || *health == MemberHealth::kDown))
+    return;
   if (candidate.use_count() > 1) departed_.push_back(candidate->pattern);
 }
 

@@ -138,7 +138,8 @@ class LoadBalancer {
   std::vector<CandidatePtr> Moving() const;
   // Adds the patterns that match `topic`, as Select and Moving would.
   void Match(std::string_view topic, PatternMatch& match) const;
-  // The patterns that were removed since the last call, while a publisher held them.
+  // The patterns that were removed since the last call, while a publisher held them and their
+  // member had not failed.
   std::vector<std::shared_ptr<PatternSubscription>> TakeDeparted() {
     return std::exchange(departed_, {});
   }
