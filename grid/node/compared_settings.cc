@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "grid/base/text_cursor.h"
 #include "grid/directory/etcd_directory.h"
+#include "grid/directory/internal/etcd/refused_writes.h"
 #include "grid/directory/internal/state_folders.h"
 #include "grid/node/directory_choice.h"
 #include "grid/runtime/manager/manager_core.h"
@@ -216,6 +217,7 @@ void SettingsComparison::Compare() {
   }
   differing_ = differing;
   LogStateFolders(now);
+  RefusedWrites::OfProcess().Retry(now);
 }
 
 }  // namespace grid::internal

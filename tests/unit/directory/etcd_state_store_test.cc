@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
+#include "grid/directory/internal/etcd/refused_writes.h"
 #include "grid/directory/state_store.h"
 #include "grid/loop/io_strand.h"
 #include "grid/testing/virtual_clock.h"
@@ -207,6 +208,22 @@ TEST_F(EtcdStateStoreTest, ADamagedRecordOrALaterFormatIsNotOverwritten) {
     EXPECT_TRUE(http_->waiting.empty()) << record;
   }
   EXPECT_THAT(results_, ElementsAre(Code::kDataLoss, Code::kDataLoss));
+}
+
+TEST_F(EtcdStateStoreTest, ARefusalEndsWithItsCause_WithoutAnotherSave) {
+  const Said full{429, R"({"error":"etcdserver: mvcc: database space exceeded","code":8})"};
+  const auto probe = [this](const Said& said) {
+    RefusedWrites::OfProcess().Retry(clock_->Now());
+    Wait(1);
+    Respond(said);
+    return RefusedWrites::OfProcess().Error(clock_->Now()).code();
+  };
+  Save("1");
+  Respond(full);
+  EXPECT_THAT(results_, ElementsAre(Code::kResourceExhausted));
+  EXPECT_EQ(probe(full), Code::kResourceExhausted);
+  EXPECT_EQ(probe(Said{200, "{}"}), Code::kOk);
+  EXPECT_EQ(http_->asked.size(), 3u);
 }
 
 TEST(OwnStateStoreTest, EraseIsUnimplementedByDefault) {

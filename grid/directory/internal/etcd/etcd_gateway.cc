@@ -17,6 +17,7 @@
 #include "grid/base/text_cursor.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
 #include "grid/directory/internal/etcd/refused_writes.h"
+#include "grid/loop/io_strand.h"
 #include "handlers/internal/status_text.h"
 
 namespace grid::internal {
@@ -327,7 +328,15 @@ void EtcdGateway::NoteWrite(std::string key, const absl::Status& result, Duratio
                        absl::IsPermissionDenied(result);
   if (!refused && !result.ok()) return;
   if (refused) Warn("etcd refuses writes: ", result);
-  RefusedWrites::OfProcess().Note(cluster_id_, {result, std::move(key), this, Now() + kept_for});
+  RefusedWrites::Write write{result, std::move(key), this, Now() + kept_for};
+  // Let the node prompt a state store, because a timer would keep its io_context from returning.
+  if (refused && write.key.starts_with(options_.prefix + "!state/")) {
+    const auto probe = [this, own_key = write.key, alive = std::weak_ptr<bool>(alive_)] {
+      if (!alive.expired()) RetryRefusedWrite(own_key, std::chrono::seconds(2), Duration(0));
+    };
+    write.retry = [this, probe] { PostTo(io_, probe); };
+  }
+  RefusedWrites::OfProcess().Note(cluster_id_, std::move(write));
 }
 
 // etcd checks its alarms and the user's rights also for a put whose condition fails.

@@ -29,6 +29,13 @@ void RefusedWrites::ForgetWriter(const void* writer) {
   std::erase_if(writes_, [writer](const auto& entry) { return entry.second.writer == writer; });
 }
 
+void RefusedWrites::Retry(TimePoint now) const {
+  const std::lock_guard lock(mutex_);  // also keeps the writers from being destroyed
+  for (const auto& [etcd, write] : writes_) {
+    if (write.until > now && write.retry != nullptr) write.retry();
+  }
+}
+
 std::optional<RefusedWrites::Write> RefusedWrites::Find(uint64_t etcd, TimePoint now) const {
   const std::lock_guard lock(mutex_);
   const auto found = writes_.find(etcd);

@@ -4,6 +4,7 @@
 #define GRID_GRID_DIRECTORY_INTERNAL_ETCD_REFUSED_WRITES_H_
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -21,7 +22,8 @@ class RefusedWrites {
     absl::Status result;  // kPermissionDenied concerns only this key, other errors all keys
     std::string key;
     const void* writer;
-    TimePoint until;  // when it is forgotten
+    TimePoint until;                        // when it is forgotten
+    std::function<void()> retry = nullptr;  // posts a probe to the writer's thread
   };
 
   static RefusedWrites& OfProcess();
@@ -29,6 +31,7 @@ class RefusedWrites {
   // `etcd`: the id of its cluster. A write that has succeeded ends the refusal that it disproves.
   void Note(uint64_t etcd, Write write);
   void ForgetWriter(const void* writer);
+  void Retry(TimePoint now) const;
 
   std::optional<Write> Find(uint64_t etcd, TimePoint now) const;
   // The error of any etcd, or OK.
