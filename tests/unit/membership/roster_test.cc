@@ -259,6 +259,20 @@ TEST_F(RosterTest, Client_IsNoMember) {
   EXPECT_EQ(client.incarnation(), 0u);
 }
 
+TEST(RosterDepartures, ExcludeAMemberKilledInItsStop_AlsoWithoutASuspicion) {
+  Roster judge({.self = "judge"}, kStart), other({.self = "other"}, kStart);
+  const Attributes stopping = {{Member::kStopping, "true"}};
+  judge.Hear({Up("killed", 1, stopping)}, 1);
+  other.Hear({Up("killed", 1, stopping)}, 1);
+  ASSERT_TRUE(judge.DeclareDown("killed", 1).ok());
+  Parcel verdict{.number = 2};
+  judge.AddUnheard(verdict);
+  other.Hear(verdict.facts, 2);
+  EXPECT_FALSE(other.Find("killed")->alive());
+  EXPECT_TRUE(judge.Departed().empty());
+  EXPECT_TRUE(other.Departed().empty());
+}
+
 TEST(RosterDepartures, AreOrderlyStopsAndRemovals_ButNoCrashesAndNoListedMembers) {
   Roster roster({.self = "me", .seeds = {"me", "seed"}}, kStart);
   const Attributes stopping = {{Member::kStopping, "true"}};
