@@ -462,7 +462,7 @@ absl::Status Node::Stop() {
         "Node::Stop was called on one of the node's own threads, and may wait for itself until "
         "drain_timeout; call it from another thread");
   }
-  internal::CoreAccess::Of(*manager_)->LeaveBalancer();
+  internal::CoreAccess::Of(*manager_)->LeaveBalancer(inside_->options.drain_delay);
   absl::Status status = internal::StopInOrder(
       *manager_, inside_->started ? inside_->parts.get() : nullptr, inside_->options.drain_timeout,
       *RealClock(), [](std::future<absl::Status>& step, Duration limit) {

@@ -17,7 +17,7 @@ absl::Status Serve(Manager& manager, const ServeOptions& options) {
     return manager.is_client() ? manager.Start() : manager.StartListening(options.address).status();
   };
   const auto drain = [&] {
-    core->LeaveBalancer();
+    core->LeaveBalancer(options.drain_delay);
     std::promise<void> drained;
     manager.Drain(options.drain, [&drained] { drained.set_value(); });
     drained.get_future().wait();

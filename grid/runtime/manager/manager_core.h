@@ -52,8 +52,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   void Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped);
   // A server with a drain delay stands behind a balancer. `admits_members`: NodeOptions::allow_join is set.
   void SetDrainDelay(std::chrono::milliseconds delay, bool admits_members = false);
-  // Makes the server fail its readiness check, and then blocks for the drain delay.
-  void LeaveBalancer();
+  // Makes the server fail its readiness check, and then blocks for `delay`.
+  void LeaveBalancer(std::chrono::milliseconds delay);
   bool leaving() const { return leaving_; }
   // RunUntilSignal, with a warning if the program stops the manager instead of sending the signal.
   absl::Status ServeUntilSignal(const ServiceSteps& steps);
@@ -134,7 +134,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   }
   // See ManagerOptions::keep_clients_on_drain.
   bool KeepsClientsOnDrain() const {
-    return context_.options.keep_clients_on_drain.value_or(program_watches_ && !HasDrainDelay());
+    return context_.options.keep_clients_on_drain.value_or(program_watches_ && !has_drain_delay_);
   }
   PeerEvents& events() { return events_; }
   // Makes this manager a part of a cluster. Must be called before Start.
@@ -164,7 +164,6 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
  private:
   enum class Phase { kNew, kRunning, kStopping, kStopped };
 
-  bool HasDrainDelay() const { return drain_delay_.load().count() > 0; }
   bool ServesOnlyClients() const;
   void OnIdle();
   void OnPassed();
@@ -218,7 +217,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   std::vector<std::atomic<int>> listings_ = std::vector<std::atomic<int>>(context_.loops->size());
   std::atomic<bool> draining_{false};
   std::atomic<bool> leaving_{false};
-  std::atomic<std::chrono::milliseconds> drain_delay_{std::chrono::milliseconds(0)};
+  std::atomic<bool> has_drain_delay_{false};
   std::atomic<bool> admits_members_{false};
   std::atomic<bool> awaits_signal_{false};
   std::atomic<bool> program_watches_{false};

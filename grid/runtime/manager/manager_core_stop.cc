@@ -59,17 +59,17 @@ absl::Status ManagerCore::ServeUntilSignal(const ServiceSteps& steps) {
 }
 
 void ManagerCore::SetDrainDelay(std::chrono::milliseconds delay, bool admits_members) {
-  drain_delay_ = delay;
-  if (admits_members) admits_members_ = true;  // Serve may be given the manager of a node
+  // Clear neither flag, because Serve may be given the manager of a node.
+  if (delay.count() > 0) has_drain_delay_ = true;
+  if (admits_members) admits_members_ = true;
 }
 
 bool ManagerCore::ServesOnlyClients() const {
   return !admits_members_ && context_.options.allow_join.empty() && NamedPeers().empty();
 }
 
-void ManagerCore::LeaveBalancer() {
+void ManagerCore::LeaveBalancer(std::chrono::milliseconds delay) {
   leaving_ = true;
-  const std::chrono::milliseconds delay = drain_delay_;
   if (delay.count() <= 0 || !IsRunning()) return;
   context_.Log(LogLevel::kInfo, absl::StrCat("leaving: no longer ready, but serving for ",
                                              delay.count(), " ms before the drain"));
@@ -101,7 +101,7 @@ void ManagerCore::Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void
   if (calls != nullptr) LogDrain(*this);
   // Refuse dials, so that a balancer without health checks passes over this server. Members must still
   // be able to connect, because running calls may need them.
-  if (HasDrainDelay() && ServesOnlyClients()) acceptor_.StopAccepting();
+  if (has_drain_delay_ && ServesOnlyClients()) acceptor_.StopAccepting();
   context_.loops->PostIfRunning(
       0, [self = shared_from_this(), activity, deadline] { self->StartDrainTimer(deadline); });
   const bool stay = KeepsClientsOnDrain();

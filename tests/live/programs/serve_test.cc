@@ -149,6 +149,25 @@ TEST(Serve, ADrainThatClosesThePortLetsHandshakesFinish) {
   EXPECT_THAT(response, ::testing::StartsWith("HTTP/1.1 404"));
 }
 
+TEST(Serve, ANodeKeepsItsDrainDelayWhileItsManagerIsServed) {
+  const Names names;
+  const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+  NodeOptions options{.local = names.node, .manager = {.log = log}};
+  options.drain_delay = std::chrono::milliseconds(100);
+  Node node(std::move(options));
+  ASSERT_TRUE(node.Start().ok());
+  // The second port shows when Serve has finished its start.
+  const ServeOptions second{.address = AddressOf(names.other)};
+  const auto stop = [&] {
+    const auto core = grid::internal::CoreAccess::Of(node.manager());
+    EXPECT_TRUE(WaitUntil([&] { return core->acceptor().Listens(second.address); }));
+    EXPECT_EQ(node.Stop(), absl::OkStatus());
+  };
+  EXPECT_EQ(ServeUntilSignalled([&] { return Serve(node.manager(), second); }, stop),
+            absl::OkStatus());
+  EXPECT_EQ(log->Count("serving for 100 ms before the drain"), 1u);
+}
+
 TEST(Serve, SaysWhyItCantBegin) {
   const Names names;
   Manager server({.local = names.node, .log = NullLog()});
