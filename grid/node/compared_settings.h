@@ -48,7 +48,8 @@ struct SettingDifference {
   // The members outside the largest group of one value; all if there is a tie. Empty if it is hidden.
   std::vector<std::string> odd_members = {};
 };
-// One sentence for each key whose values differ. If `is_public`, none says which member is less protected.
+// Returns one sentence for each key whose values differ. If `is_public`, the sentences about security
+// settings name no members, so that a public page does not reveal the less protected one.
 std::map<std::string, SettingDifference> DescribeDifferences(
     const std::map<std::string, ComparedSettings>& by_member, bool is_public = false);
 
