@@ -249,8 +249,6 @@ class Scheduler {
   // Replaces max_threads, while the system allows fewer. At least those that there are.
   void SetMaxThreads(size_t threads);
 
-  // The threads that one route may have, apart from its small part of the reserve.
-  size_t threads_per_route() const { return max_threads_ - reserve_; }
   size_t waiting() const { return waiting_; }
   // False if it is obvious that no call can start before another has ended.
   bool MayHaveWork() const {

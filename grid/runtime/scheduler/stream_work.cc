@@ -13,14 +13,9 @@ void StreamWork::Record(Share& stream, Event event, TimePoint now) {
   // Take the stream out of the totals, change it, and add it again.
   internal::Deduct(route.unfinished, stream.unfinished);
   internal::Deduct(route.abandoned_bytes, std::exchange(stream.counted_bytes, 0));
-  if (stream.abandoned) internal::Deduct(route.abandoned_waiting, stream.waiting);
   const size_t before = stream.abandoned ? stream.unfinished : 0;
 
-  if (event == Event::kSubmitted) {
-    ++stream.unfinished;
-    ++stream.waiting;
-  }
-  if (event == Event::kStarted || event == Event::kRejected) internal::Deduct(stream.waiting, 1);
+  if (event == Event::kSubmitted) ++stream.unfinished;
   if (event == Event::kFinished || event == Event::kRejected)
     internal::Deduct(stream.unfinished, 1);
   if (event == Event::kFinished) route.progress = now;
@@ -30,20 +25,18 @@ void StreamWork::Record(Share& stream, Event event, TimePoint now) {
   if (stream.abandoned) {
     stream.counted_bytes = stream.unfinished > 0 ? stream.last_message.load() : 0;
     route.abandoned_bytes += stream.counted_bytes;
-    route.abandoned_waiting += stream.waiting;
     internal::Recount(abandoned_, before, stream.unfinished);
   }
   if (route.unfinished == 0) routes_.erase(stream.route.get());
 }
 
-bool StreamWork::IsStuck(const HandlerEntry& route, size_t threads, TimePoint now) const {
-  constexpr std::chrono::milliseconds kStuckAfter{1000}, kStuckWithManyBytesAfter{100};
+bool StreamWork::IsStuck(const HandlerEntry& route, TimePoint now) const {
+  constexpr std::chrono::milliseconds kStuckAfter{100};
   std::lock_guard lock(mutex_);
   const auto found = routes_.find(&route);
   if (found == routes_.end()) return false;
   const Route& work = found->second;
-  return (now - work.progress >= kStuckAfter && work.abandoned_waiting >= threads) ||
-         (now - work.progress >= kStuckWithManyBytesAfter && work.abandoned_bytes > most_bytes_);
+  return now - work.progress >= kStuckAfter && work.abandoned_bytes > most_bytes_;
 }
 
 }  // namespace grid

@@ -2,7 +2,7 @@
 //
 // Such a function is never dropped, and its coroutine keeps the stream's last message for it, outside
 // the memory budget. At a hung disk, each upload that its caller abandons would add one. So a route
-// rejects new streams while it finishes no function, and too many belong to abandoned streams.
+// rejects new streams while it finishes no function, and abandoned streams keep too many bytes.
 //
 // A state machine that takes the time as an argument. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_STREAM_WORK_H_
@@ -28,27 +28,27 @@ class StreamWork {
     HandlerTable::Shared route;
     std::atomic<size_t> last_message{0};  // the bytes that its handler has read last
     // Guarded by the mutex of the StreamWork.
-    size_t unfinished = 0, waiting = 0;  // functions; the second have not started
-    size_t counted_bytes = 0;            // of its route
+    size_t unfinished = 0;     // functions
+    size_t counted_bytes = 0;  // of its route
     bool abandoned = false;
   };
-  enum class Event { kSubmitted, kStarted, kFinished, kRejected, kAbandoned };
+  enum class Event { kSubmitted, kFinished, kRejected, kAbandoned };
 
   explicit StreamWork(size_t max_buffered_bytes) : most_bytes_(max_buffered_bytes / 2) {}
 
-  // A function is submitted, and then either starts and finishes, or is rejected. A stream is abandoned
+  // A function is submitted, and then either finishes or is rejected. A stream is abandoned
   // if it ends before its handler does.
   void Record(Share& stream, Event event, TimePoint now);
   // Without the lock. False: no route is stuck.
   bool AnyIsAbandoned() const { return abandoned_.load(std::memory_order_relaxed) > 0; }
-  // Whether `route` must reject a new stream. It may have `threads` at most.
-  bool IsStuck(const HandlerEntry& route, size_t threads, TimePoint now) const;
+  // Whether `route` must reject a new stream.
+  bool IsStuck(const HandlerEntry& route, TimePoint now) const;
 
  private:
   struct Route {
     TimePoint progress;  // the later of its last finish and its oldest unfinished submission
     size_t unfinished = 0;
-    size_t abandoned_waiting = 0, abandoned_bytes = 0;
+    size_t abandoned_bytes = 0;
   };
 
   const size_t most_bytes_;

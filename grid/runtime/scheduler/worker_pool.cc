@@ -603,11 +603,6 @@ size_t WorkerPool::threads() const {
   return workers_.size();
 }
 
-size_t WorkerPool::threads_per_route() const {
-  std::lock_guard lock(mutex_);
-  return scheduler_.threads_per_route();
-}
-
 uint64_t WorkerPool::exhausted() const {
   std::lock_guard lock(mutex_);
   return exhausted_;

@@ -141,7 +141,6 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
 
   size_t waiting() const;
   size_t threads() const;
-  size_t threads_per_route() const;  // see Scheduler; very many on the program's executor
   // How often tasks began to wait because long ones had all the threads that they may use, or
   // because the system gave no more threads.
   uint64_t exhausted() const;

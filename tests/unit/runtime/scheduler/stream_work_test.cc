@@ -11,7 +11,7 @@ namespace grid::stream_work_test {
 using namespace std::chrono_literals;
 using enum StreamWork::Event;
 
-constexpr size_t kThreads = 4, kBudget = 1000;
+constexpr size_t kBudget = 1000;
 
 class StreamWorkTest : public ::testing::Test {
  protected:
@@ -28,13 +28,10 @@ class StreamWorkTest : public ::testing::Test {
       if (abandoned) work_.Record(stream, kAbandoned, now_);
     }
   }
-  void Run(StreamWork::Share& stream) {
-    work_.Record(stream, kStarted, now_);
-    work_.Record(stream, kFinished, now_);
-  }
+  void Run(StreamWork::Share& stream) { work_.Record(stream, kFinished, now_); }
   bool IsStuckAfter(Duration time) {
     now_ += time;
-    return work_.AnyIsAbandoned() && work_.IsStuck(*route_, kThreads, now_);
+    return work_.AnyIsAbandoned() && work_.IsStuck(*route_, now_);
   }
 
   const HandlerTable::Shared route_ = NewRoute();
@@ -43,12 +40,8 @@ class StreamWorkTest : public ::testing::Test {
   TimePoint now_ = {};
 };
 
-TEST_F(StreamWorkTest, RouteIsStuckAfterASecondWithAsManyWaitingFunctionsAsThreads) {
-  Submit(kThreads, 0, /*abandoned=*/true);
-  EXPECT_FALSE(IsStuckAfter(999ms));
-  EXPECT_TRUE(IsStuckAfter(1ms));
-  EXPECT_FALSE(work_.IsStuck(*NewRoute(), kThreads, now_));
-  work_.Record(streams_[0], kStarted, now_);
+TEST_F(StreamWorkTest, LongFunctionsOfStreamsWithoutBytesRejectNothing) {
+  Submit(5000, 0, /*abandoned=*/true);
   EXPECT_FALSE(IsStuckAfter(1h));
 }
 
@@ -58,13 +51,14 @@ TEST_F(StreamWorkTest, OpenStreamsDoNotCount) {
   EXPECT_FALSE(IsStuckAfter(1h));
 }
 
-TEST_F(StreamWorkTest, MoreThanHalfOfTheBudgetShortensTheWait) {
+TEST_F(StreamWorkTest, MoreThanHalfOfTheBudgetStopsOnlyItsRoute) {
   Submit(2, kBudget / 4, /*abandoned=*/true);
   EXPECT_FALSE(IsStuckAfter(1h));
   Submit(2, 1, /*abandoned=*/true);
   Run(streams_.back());
   EXPECT_FALSE(IsStuckAfter(99ms));
   EXPECT_TRUE(IsStuckAfter(1ms));
+  EXPECT_FALSE(work_.IsStuck(*NewRoute(), now_));
 }
 
 TEST_F(StreamWorkTest, FinishIsProgress_ButARejectionIsNot) {
