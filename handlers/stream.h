@@ -54,11 +54,6 @@ using WriteHandler = Completion<absl::Status>;
 namespace internal {
 // The result of a Read, on a stream where each piece is a whole message.
 ReadResult MessageOf(PieceResult piece);
-// The limits within which a reader may take messages without yielding its executor.
-struct ReadSlice {
-  size_t messages = 0;
-  std::chrono::steady_clock::time_point end = {};
-};
 }  // namespace internal
 
 // The implementation behind a Stream: the connection's, or a test's. All functions are thread-safe,
@@ -88,9 +83,12 @@ class StreamBackend {
   virtual BytesView initial() const = 0;
   virtual bool draining() const { return false; }
   virtual void OnDrain(absl::AnyInvocable<void()>) {}
-  // After a successful Read. The second returns the next message, if it has arrived and the slice lasts.
-  virtual internal::ReadSlice BeginReadSlice() { return {}; }
-  virtual std::optional<Buffer> ReadIfReady(const internal::ReadSlice&) { return std::nullopt; }
+  // Whether an awaited operation is likely to be ready, and may skip the round through its executor.
+  virtual bool MayReadAtOnce() { return false; }
+  virtual bool MayWriteAtOnce(PayloadRef) { return false; }
+  // These have no effect unless they succeed.
+  virtual std::optional<Buffer> TryRead() { return std::nullopt; }
+  virtual bool TryWrite(PayloadRef) { return false; }
 };
 
 class Stream {

@@ -7,14 +7,14 @@
 //
 // The rules of Stream (handlers/stream.h) apply: at most one Read and one Write may be pending, and
 // dropping the caller's handle cancels the stream. An awaitable Read or Write refers to this object
-// until it is awaited.
+// until it is awaited. If it need not wait, it may complete without yielding the executor; see
+// grid/docs/streams.md.
 #ifndef GRID_HANDLERS_TYPED_STREAM_H_
 #define GRID_HANDLERS_TYPED_STREAM_H_
 
 #include <boost/asio/append.hpp>
 #include <boost/asio/async_result.hpp>
 #include <boost/asio/awaitable.hpp>
-#include <boost/asio/cancellation_state.hpp>
 #include <boost/asio/dispatch.hpp>
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
@@ -51,14 +51,10 @@ class TypedStream {
   // If `In` is NoPayload, Read only awaits the end of the stream, and its status.
   template <typename Token = asio::use_awaitable_t<>>
   auto Read(Token&& token = Token()) {
-    return internal::InitiateChecked<Token, Result>(
-        [](auto handler, TypedStream* self) {
-          self->raw().Read(internal::Converting(std::move(handler),
-                                                [limits = self->limits_](ReadResult message) {
-                                                  return Decoded(std::move(message), limits);
-                                                }));
-        },
-        token, this);
+    if constexpr (kAwaits<Token>) {
+      if (raw() && raw().backend_->MayReadAtOnce()) return ReadAtOnce();
+    }
+    return StartRead(std::forward<Token>(token));
   }
 
   // Completes when `value` is queued for sending, which waits for credit. The value is encoded
@@ -71,16 +67,11 @@ class TypedStream {
     const internal::GivenValue<Out, Given, Token> given(value);
     internal::ScratchBuffer payload;
     absl::Status encoded = payload.Encode(*given);
-    return internal::InitiateChecked<Token, absl::Status>(
-        [](auto handler, TypedStream* self, internal::ScratchBuffer bytes, absl::Status status) {
-          if (!status.ok()) {
-            asio::dispatch(
-                asio::append(std::move(handler), internal::PayloadError("message", status)));
-            return;
-          }
-          self->raw().StartWrite(bytes.payload(), WriteHandler(std::move(handler)));
-        },
-        token, this, std::move(payload), std::move(encoded));
+    if constexpr (kAwaits<Token>) {
+      if (encoded.ok() && raw() && raw().backend_->MayWriteAtOnce(payload.payload()))
+        return WriteAtOnce(std::move(payload));
+    }
+    return StartWrite(std::move(payload), std::move(encoded), std::forward<Token>(token));
   }
 
   // The same for threads that may block; see Stream::ReadBlocking.
@@ -128,35 +119,59 @@ class TypedStream {
   Stream& raw() { return borrowed_ != nullptr ? *borrowed_ : own_; }
 
  private:
-  template <typename Callback>
-  asio::awaitable<absl::Status> ReadResults(Callback callback) {
-    const asio::any_io_executor executor = co_await asio::this_coro::executor;
-    const asio::cancellation_state cancellation = co_await asio::this_coro::cancellation_state;
-    for (;;) {
-      Result next = co_await Read();
-      const std::optional<absl::Status> done =
-          TakeReady(next, callback, internal::IoContextOf(executor), cancellation);
-      if (done.has_value()) co_return *done;
-    }
+  template <typename Token>
+  static constexpr bool kAwaits = std::is_same_v<std::decay_t<Token>, asio::use_awaitable_t<>>;
+
+  template <typename Token>
+  auto StartRead(Token&& token) {
+    return internal::InitiateChecked<Token, Result>(
+        [](auto handler, TypedStream* self) {
+          self->raw().Read(internal::Converting(std::move(handler),
+                                                [limits = self->limits_](ReadResult message) {
+                                                  return Decoded(std::move(message), limits);
+                                                }));
+        },
+        token, this);
+  }
+  template <typename Token>
+  auto StartWrite(internal::ScratchBuffer&& payload, absl::Status&& encoded, Token&& token) {
+    return internal::InitiateChecked<Token, absl::Status>(
+        [](auto handler, TypedStream* self, internal::ScratchBuffer bytes, absl::Status status) {
+          if (!status.ok()) {
+            asio::dispatch(
+                asio::append(std::move(handler), internal::PayloadError("message", status)));
+            return;
+          }
+          self->raw().StartWrite(bytes.payload(), WriteHandler(std::move(handler)));
+        },
+        token, this, std::move(payload), std::move(encoded));
   }
 
-  // Take, also for the messages that wait behind `first`, without a round through the executor for
-  // each. That needs `io`, because no other executor shows whether it was stopped.
+  // These two act only when they are awaited, and the operation may no longer be ready by then.
+  asio::awaitable<Result> ReadAtOnce() {
+    const asio::any_io_executor executor = co_await asio::this_coro::executor;
+    std::optional<Buffer> message = MayGoOn(executor) ? raw().backend_->TryRead() : std::nullopt;
+    if (message.has_value()) co_return Decoded(std::move(message), limits_);
+    co_return co_await StartRead(asio::use_awaitable_t<>());
+  }
+  asio::awaitable<absl::Status> WriteAtOnce(internal::ScratchBuffer payload) {
+    const asio::any_io_executor executor = co_await asio::this_coro::executor;
+    if (MayGoOn(executor) && raw().backend_->TryWrite(payload.payload()))
+      co_return absl::OkStatus();
+    co_return co_await StartWrite(std::move(payload), absl::OkStatus(), asio::use_awaitable_t<>());
+  }
+  bool MayGoOn(const asio::any_io_executor& executor) {
+    const asio::io_context* const io = internal::IoContextOf(executor);
+    return raw() && (io == nullptr || !io->stopped());
+  }
+
   template <typename Callback>
-  std::optional<absl::Status> TakeReady(Result& first, Callback& callback,
-                                        const asio::io_context* io,
-                                        asio::cancellation_state cancellation) {
-    internal::ReadSlice slice;
-    if (io != nullptr && first.ok() && raw()) slice = raw().backend_->BeginReadSlice();
-    std::optional<absl::Status> done = Take(first, callback);
-    if (first.ok()) first->reset();  // frees the value before the next one is decoded
-    while (!done && slice.messages-- > 0 && raw() && !cancellation.cancelled() && !io->stopped()) {
-      std::optional<Buffer> message = raw().backend_->ReadIfReady(slice);
-      if (!message.has_value()) break;
-      Result next = Decoded(std::move(message), limits_);
-      done = Take(next, callback);
+  asio::awaitable<absl::Status> ReadResults(Callback callback) {
+    for (;;) {
+      Result next = co_await Read();
+      const std::optional<absl::Status> done = Take(next, callback);
+      if (done.has_value()) co_return *done;
     }
-    return done;
   }
 
   static Result Decoded(ReadResult message, const DecodeLimits& limits) {

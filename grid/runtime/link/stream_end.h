@@ -28,6 +28,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
+#include "grid/base/light_mutex.h"
 #include "grid/loop/alarms.h"
 #include "grid/mux/session.h"
 #include "grid/runtime/io/activity.h"
@@ -116,8 +117,10 @@ class StreamEnd final : public StreamBackend,
   // StreamBackend
   void StartRead(ReadHandler handler) override;
   void StartWrite(PayloadRef payload, WriteHandler handler) override;
-  internal::ReadSlice BeginReadSlice() override;
-  std::optional<Buffer> ReadIfReady(const internal::ReadSlice& slice) override;
+  bool MayReadAtOnce() override;
+  bool MayWriteAtOnce(PayloadRef payload) override;
+  std::optional<Buffer> TryRead() override;
+  bool TryWrite(PayloadRef payload) override;
   ReadResult ReadBlocking() override;
   absl::Status WriteBlocking(PayloadRef payload) override;
   void StartReadPiece(PieceHandler handler) override;
@@ -156,6 +159,24 @@ class StreamEnd final : public StreamBackend,
     Buffer payload;
     OutgoingMessage message;
     WriteHandler handler;
+  };
+  // The operations that a coroutine completes without yielding its executor.
+  class TimeSlice {
+   public:
+    // False: this operation must yield, and begins the next slice.
+    bool Continues(const Clock& clock) {
+      // Check the first operation and then every fourth, because the clock costs a tenth of a read.
+      if (left_-- % 4 != 0) return true;
+      const TimePoint now = clock.Now();
+      if (left_ > 0 && now < end_) return true;
+      left_ = 64;  // bounds the slice on a simulated clock
+      end_ = now + std::chrono::microseconds(50);
+      return false;
+    }
+
+   private:
+    int left_ = 0;
+    TimePoint end_ = {};
   };
 
   bool is_handler() const { return context_.has_value(); }
@@ -204,9 +225,10 @@ class StreamEnd final : public StreamBackend,
   void StartWrite(PayloadRef payload, OutgoingMessage message, WriteHandler handler);
   absl::Status WriteBlocking(PayloadRef payload, OutgoingMessage message, Timeout timeout = {});
   // Reports earlier reads to the session, so that their credit can travel with the next message.
-  void SettleBeforeWrite(std::unique_lock<std::mutex>& lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  void SettleBeforeWrite(std::unique_lock<internal::LightMutex>& lock)
+      ABSL_NO_THREAD_SAFETY_ANALYSIS;
   // False if the write has to wait for the I/O thread. Otherwise it has released `lock`.
-  bool WriteAhead(std::unique_lock<std::mutex>& lock, PayloadRef payload,
+  bool WriteAhead(std::unique_lock<internal::LightMutex>& lock, PayloadRef payload,
                   const OutgoingMessage& message) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   // Sends what was written ahead. False if some of it has to wait for room in the output.
   bool SendOutbox(Session* session, StreamMux* mux);
@@ -274,7 +296,7 @@ class StreamEnd final : public StreamBackend,
   // Set with mutex_ held and cleared without, so that a write on the loop's thread locks once.
   std::atomic<bool> write_pending_{false};
 
-  std::mutex mutex_;
+  internal::LightMutex mutex_;
   std::shared_ptr<Link> link_ ABSL_GUARDED_BY(mutex_);       // null before Open and after Release
   std::shared_ptr<StreamEnd> self_ ABSL_GUARDED_BY(mutex_);  // the same; the session refers to this
   Activity activity_ ABSL_GUARDED_BY(mutex_);                // handler's end, until it has finished
@@ -287,6 +309,7 @@ class StreamEnd final : public StreamBackend,
   std::shared_ptr<StreamObserver> observer_ ABSL_GUARDED_BY(mutex_);  // until the end
   StreamInbox inbox_ ABSL_GUARDED_BY(mutex_);
   StreamOutbox outbox_ ABSL_GUARDED_BY(mutex_);
+  TimeSlice read_slice_ ABSL_GUARDED_BY(mutex_), write_slice_ ABSL_GUARDED_BY(mutex_);
   uint64_t write_number_ ABSL_GUARDED_BY(mutex_) = 0;  // tells writes apart, for cancellation
   bool send_closed_ ABSL_GUARDED_BY(mutex_) = false;  // CloseSend or Finish was called, or no input
   bool released_ ABSL_GUARDED_BY(mutex_) = false;     // no session any more

@@ -1,5 +1,4 @@
 // StreamEnd: what arrives, and who reads it.
-#include <algorithm>
 #include <mutex>
 #include <utility>
 
@@ -13,10 +12,6 @@ namespace {
 
 // A handler counts as hung if it reads nothing of a failed stream for this long.
 constexpr std::chrono::seconds kReaderHungAfter{1};
-// Results keeps its executor for so long. The number bounds that on a simulated clock.
-constexpr std::chrono::microseconds kReadSliceTime{50};
-constexpr size_t kReadSliceMessages = 64;
-
 absl::Status ReadInPiecesError() {
   return absl::FailedPreconditionError("the stream is read with ReadPiece");
 }
@@ -65,19 +60,15 @@ void StreamEnd::StartRead(StreamReader reader) {
   Later(here, reader.With(HandedOver(std::move(taken->result))));
 }
 
-internal::ReadSlice StreamEnd::BeginReadSlice() {
-  if (Inherited()) return {};
+bool StreamEnd::MayReadAtOnce() {
+  if (read_pieces_ || Inherited()) return false;
   std::lock_guard lock(mutex_);
-  if (link_ == nullptr || inbox_.unread() == 0) return {};
-  return {std::min(inbox_.unread(), kReadSliceMessages),
-          link_->context().clock->Now() + kReadSliceTime};
+  return inbox_.unread() > 0 && link_ != nullptr && read_slice_.Continues(*link_->context().clock);
 }
 
-std::optional<Buffer> StreamEnd::ReadIfReady(const internal::ReadSlice& slice) {
-  if (Inherited()) return std::nullopt;
+std::optional<Buffer> StreamEnd::TryRead() {
   std::unique_lock lock(mutex_);
-  if (link_ == nullptr || inbox_.unread() == 0 || link_->context().clock->Now() >= slice.end)
-    return std::nullopt;
+  if (inbox_.unread() == 0) return std::nullopt;
   StreamInbox::Taken taken = *inbox_.Take();
   lock.unlock();
   if (taken.must_settle) GiveCredits();

@@ -105,14 +105,29 @@ void StreamEnd::SendOrBlock(Link* here, Session* session, StreamMux* mux, Payloa
   blocked_write_ = {payload.Take(*pool_), *message, std::move(handler)};
 }
 
-void StreamEnd::SettleBeforeWrite(std::unique_lock<std::mutex>& lock) {
+bool StreamEnd::MayWriteAtOnce(PayloadRef payload) {
+  if (!writes_ahead_.load(std::memory_order_relaxed) || payload.attached_bytes() != 0 ||
+      Inherited())
+    return false;
+  std::lock_guard lock(mutex_);
+  return outbox_.Fits(payload.size()) && link_ != nullptr && LinkHere() == nullptr &&
+         write_slice_.Continues(*link_->context().clock);
+}
+
+bool StreamEnd::TryWrite(PayloadRef payload) {
+  std::unique_lock lock(mutex_);
+  SettleBeforeWrite(lock);
+  return WriteAhead(lock, payload, OutgoingMessage());
+}
+
+void StreamEnd::SettleBeforeWrite(std::unique_lock<internal::LightMutex>& lock) {
   if (!inbox_.ClaimSettling()) return;
   lock.unlock();
   GiveCredits();
   lock.lock();
 }
 
-bool StreamEnd::WriteAhead(std::unique_lock<std::mutex>& lock, PayloadRef payload,
+bool StreamEnd::WriteAhead(std::unique_lock<internal::LightMutex>& lock, PayloadRef payload,
                            const OutgoingMessage& message) {
   if (compression_.enabled || message.in_pieces() || payload.attached_bytes() != 0) return false;
   writes_ahead_.store(true, std::memory_order_relaxed);
@@ -290,11 +305,7 @@ absl::Status StreamEnd::WriteBlockingFor(PayloadRef payload, std::optional<bool>
 absl::Status StreamEnd::WriteBlocking(PayloadRef payload, OutgoingMessage message,
                                       Timeout timeout) {
   if (absl::Status error = home_.loops->CheckMayBlock(); !error.ok()) return error;
-  {
-    std::unique_lock lock(mutex_);
-    SettleBeforeWrite(lock);
-    if (WriteAhead(lock, payload, message)) return absl::OkStatus();
-  }
+  if (!message.in_pieces() && TryWrite(payload)) return absl::OkStatus();
   std::optional<internal::Alarms::Id> alarm;
   absl::Status status = BlockingCall<absl::Status>([&](auto handler) {
     StartWrite(payload, message, WriteHandler(std::move(handler)));

@@ -43,12 +43,15 @@ void StreamOutbox::Lend(SendWindow window, size_t largest) {
   largest_ = std::min(largest, kMaxMessageBytes);
 }
 
+bool StreamOutbox::Fits(size_t bytes) const {
+  return sizeof(Length) + bytes <= room_ && bytes <= largest_ && window_.open();
+}
+
 bool StreamOutbox::Put(BytesView message, BufferPool& pool) {
-  const size_t size = sizeof(Length) + message.size();
-  if (size > room_ || message.size() > largest_ || !window_.open()) return false;
+  if (!Fits(message.size())) return false;
   waiting_.Add(message, pool);
   window_.Use(message.size());
-  room_ -= size;
+  room_ -= sizeof(Length) + message.size();
   ++used_.messages;
   used_.bytes += message.size();
   return true;

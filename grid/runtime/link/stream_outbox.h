@@ -46,7 +46,8 @@ class StreamOutbox {
   // Ends the loan, because another write is about to use the session's credit.
   void Recall() { room_ = 0; }
 
-  // False if the message exceeds the loan.
+  // Both are false if the message exceeds the loan.
+  bool Fits(size_t bytes) const;
   bool Put(BytesView message, BufferPool& pool);
   bool empty() const { return waiting_.empty(); }
   MessageRun Take();

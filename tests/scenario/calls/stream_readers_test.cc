@@ -1,4 +1,5 @@
 // Readers whose messages have already arrived: their credit, and their share of the executor.
+#include <algorithm>
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <functional>
@@ -141,6 +142,39 @@ TEST_P(StreamReaders, ResultsYieldsAfterItsSlice_AfterASlowCallback_AndAtAStop) 
     if (read_ == 70) status = absl::AbortedError("enough");
   };
   EXPECT_EQ(next_slice(), 3);
+  own.poll();
+}
+
+TEST_P(StreamReaders, ReadThatIsNeverAwaitedTakesNoMessage) {
+  for (int i = 0; i < 5; ++i) (void)reader().Read();
+  Read(1);
+}
+
+TEST_P(StreamReaders, AwaitedWritesShareASlice_AndKeepTheirOrderAndTheWindow) {
+  End& other = GetParam() ? *caller_ : *handler_;
+  asio::io_context own;
+  int sent = 0, longest = 0;
+  const auto write = [&]() -> asio::awaitable<void> {
+    for (; sent <= kWindow; ++sent) {
+      const absl::Status status = co_await reader().Write(sent);
+      EXPECT_TRUE(status.ok()) << status;
+    }
+  };
+  asio::co_spawn(own, write, [](const std::exception_ptr&) {});
+  for (int before = 0; own.poll_one() > 0; before = sent) {
+    longest = std::max(longest, sent - before);
+    cluster().Drain();
+  }
+  EXPECT_EQ(longest, 65);
+  EXPECT_EQ(sent, kWindow);
+  int expected = 0;
+  const auto read = [&]() -> asio::awaitable<void> {
+    for (; expected <= kWindow; ++expected) {
+      const End::Result next = co_await other.Read();
+      EXPECT_EQ(next.value(), expected);
+    }
+  };
+  EXPECT_TRUE(cluster().Run(read()));
   own.poll();
 }
 

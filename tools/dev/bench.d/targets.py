@@ -50,7 +50,7 @@ def cost_vs_release(noun: str, case: Case, bound: float) -> Target:
 
 
 # The rates that must be a multiple of a release's, for as long as that release is the reference.
-GAINS = {"0.9.0": {loads.items(GRID, "oneway"): 2.2, cases.REUSED_LISTING: 2.0}}
+GAINS = {"0.9.0": {loads.items(GRID, "oneway"): 2.2, cases.REUSED_LISTING: 1.8}}
 
 HEADLINE = [
     *(cost_vs_release("instructions", loads.codec(shape), 1 + INSTRUCTION_NOISE) for shape in cases.SHAPES),

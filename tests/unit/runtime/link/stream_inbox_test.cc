@@ -17,7 +17,7 @@ class StreamInboxTest : public ::testing::Test {
   std::string Take() {
     std::optional<StreamInbox::Taken> taken = inbox_.Take();
     if (!taken.has_value()) return "wait";
-    must_settle_ = taken->first_unsettled;
+    must_settle_ = taken->must_settle;
     if (!taken->result.ok()) return std::string(taken->result.status().message());
     if (!taken->result->has_value()) return "end";
     const Piece& piece = **taken->result;
