@@ -22,9 +22,10 @@ class PatternCostsTest : public ::testing::Test {
   static constexpr size_t kBytes = 10'000, kQueueBytes = 20 * kBytes, kMessages = 100;
 
   // Makes `node` follow the path, by plain sends.
-  static void SendTo(Fleet& fleet, int node, const char* path) {
+  static void SendTo(Fleet& fleet, int node, const char* path,
+                     const Routing& routing = Routing::All()) {
     const Recipients to =
-        fleet.simulation.actors(node).To(Selector::Under(*Path::Parse(path)), Routing::All());
+        fleet.simulation.actors(node).To(Selector::Under(*Path::Parse(path)), routing);
     for (int i = 0; i < 3; ++i) {
       to.Send(kLeave, std::vector<std::string>(), [](const absl::Status&) {});
       fleet.simulation.RunFor(milliseconds(300));
@@ -92,6 +93,20 @@ TEST_F(PatternCostsTest, FirstPublicationReachesPatternsWithoutALeader) {
     EXPECT_THAT(literal.lines, ElementsAre(0));
     EXPECT_THAT(pattern.lines, ElementsAre(0));
   }
+}
+
+TEST_F(PatternCostsTest, NodeThatOnlyCallsAPoolGetsNoPatterns) {
+  Fleet fleet({});
+  fleet.Subscribe({.filters = {"shop/workers"}});
+  for (int i = 0; i < 300; ++i) fleet.Subscribe({.filters = {absl::StrCat("users/", i, "/*")}});
+  fleet.Finish();
+  const auto bytes_with = [&](const Routing& routing) {
+    const uint64_t before = fleet.simulation.cluster().network().stats().bytes;
+    SendTo(fleet, kOtherHost, "shop/workers", routing);
+    return fleet.simulation.cluster().network().stats().bytes - before;
+  };
+  const uint64_t to_one = bytes_with(Routing::RoundRobin());
+  EXPECT_GT(bytes_with(Routing::All()), to_one + 300 * 30);
 }
 
 TEST_F(PatternCostsTest, NewPatternsCauseNoRetriesToACrashedSubscriber) {

@@ -77,7 +77,7 @@ bool ChangeFeeds::Serve(const Selector& selector, bool denied) {
   watcher->Next(Callback(&ChangeFeeds::OnEvent, ++last_number_));
   if (exists) feeds_.erase(found);
   feeds_.emplace(FirstSegment(wanted), Feed{std::move(path), *std::move(watcher), last_number_});
-  table_.OnFollowed(selector);
+  table_.NoteUse(selector, LocationTable::kFollowed);
   return true;
 }
 

@@ -73,6 +73,10 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   std::shared_ptr<Location> Of(const Selector& selector);
   // Whether publications to `selector` also go to the patterns that match its path.
   static bool IsTopic(const Selector& selector);
+  // On a hosted directory, the watch of the patterns starts once this node has used topics in both ways,
+  // so that a first publication need not wait for a failover. A node that only calls pools is spared it.
+  enum TopicUse { kFollowed = 1, kSentToAll = 2 };
+  void NoteUse(const Selector& selector, TopicUse use);
   // All subscriptions to patterns, for a publisher. Their watch lasts until Close. Null once closed.
   std::shared_ptr<Location> Patterns();
 
@@ -140,9 +144,6 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   LocationPtr FindName(const Name& name);
 
   LocationPtr FindOrMakePatterns();
-  // A watch or feed follows `selector` from now on. On a hosted directory, the first topic also starts
-  // the watch of the patterns, so that a first publication need not wait for a failover.
-  void OnFollowed(const Selector& selector);
   void FollowPatterns();
 
   void AddWatchable(std::string key, LocationPtr location) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -170,7 +171,7 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   const std::shared_ptr<DepartedPatterns> departed_patterns_ =
       std::make_shared<DepartedPatterns>(options_.alarms);
   const bool hosted_ = options_.directory->IsHosted();
-  std::atomic<bool> follows_topics_{false};
+  std::atomic<int> topic_uses_{0};
 
   // Taken after the lock of a Location.
   std::mutex mutex_;

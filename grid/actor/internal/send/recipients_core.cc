@@ -22,6 +22,7 @@ std::shared_ptr<RecipientsCore> RecipientsCore::Make(std::shared_ptr<RecipientsC
     const bool one_name = routing.one() && selector.names().size() == 1 &&
                           selector.where().empty() && selector.except().empty();
     core->location_ = one_name ? *table.Of(selector.names().begin()->text()) : table.Of(selector);
+    if (!routing.one()) table.NoteUse(selector, LocationTable::kSentToAll);
   }
   core->routing_ = std::move(routing);
   core->selector_ = std::make_unique<const Selector>(std::move(selector));

@@ -89,7 +89,7 @@ TEST_F(LocationTest, OneUseDoesNotWatch_TwoDo_ThenTheDirectoryIsNotAskedAnyMore)
   const uint64_t resolved = counters().resolved;
   for (int i = 0; i < 100; ++i) EXPECT_TRUE(Call(to).ok());
   EXPECT_EQ(counters().resolved, resolved);
-  EXPECT_EQ(At("self").Stats().watches, 2u) << "with that of the patterns";
+  EXPECT_EQ(At("self").Stats().watches, 1u);
 }
 
 TEST_F(LocationTest, HandlesOfOneSelectorShareAWatch_WhichEndsAMinuteAfterTheLast) {
@@ -103,7 +103,7 @@ TEST_F(LocationTest, HandlesOfOneSelectorShareAWatch_WhichEndsAMinuteAfterTheLas
   kept.reset();
   RunFor(seconds(61));
   EXPECT_EQ(counters().watches, 0u);
-  EXPECT_EQ(At("self").Stats().watches, 1u) << "that of the patterns stays";
+  EXPECT_EQ(At("self").Stats().watches, 0u);
 }
 
 TEST_F(LocationTest, AListThatBecomesIncompleteAfterItsCheckIsNotSelected) {

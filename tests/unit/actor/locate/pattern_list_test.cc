@@ -136,7 +136,9 @@ class PatternListTest : public RecipientsTest {
     return report.value()->reached.size();
   }
   void FollowTopic() {
-    context_->locations().Of(Selector::Under(*Path::Parse("r/k")))->Follow();
+    RecipientsCore::Make(context_, Under("r/k"), Routing::All(), {}, std::nullopt)
+        ->outbox()
+        .Follow();
     RunFor(seconds(1));
   }
 
