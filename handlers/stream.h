@@ -87,8 +87,8 @@ class StreamBackend {
   virtual bool MayReadAtOnce() { return false; }
   virtual bool MayWriteAtOnce(PayloadRef) { return false; }
   // These have no effect unless they succeed.
-  virtual std::optional<Buffer> TryRead() { return std::nullopt; }
-  virtual bool TryWrite(PayloadRef) { return false; }
+  virtual std::optional<Buffer> TryReadAtOnce() { return std::nullopt; }
+  virtual bool TryWriteAtOnce(PayloadRef) { return false; }
 };
 
 class Stream {

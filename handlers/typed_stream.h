@@ -18,6 +18,7 @@
 #include <boost/asio/dispatch.hpp>
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
+#include <boost/asio/version.hpp>
 #include <chrono>
 #include <functional>
 #include <optional>
@@ -31,6 +32,22 @@
 #include "handlers/typed.h"
 
 namespace grid {
+namespace internal {
+
+// HasYielded(co_await YieldQuery()) is false while a coroutine still runs inside its co_spawn. Asio has no
+// public way to ask that, so with an unknown version every operation yields.
+#if BOOST_ASIO_VERSION < 103600
+using YieldQuery = asio::detail::awaitable_thread_has_context_switched;
+constexpr bool HasYielded(bool switched) { return switched; }
+#elif BOOST_ASIO_VERSION <= 103800
+using YieldQuery = asio::detail::awaitable_thread_is_launching;
+constexpr bool HasYielded(bool launching) { return !launching; }
+#else
+using YieldQuery = asio::this_coro::executor_t;
+inline bool HasYielded(const asio::any_io_executor&) { return false; }
+#endif
+
+}  // namespace internal
 
 // This end writes values of type `Out` and reads values of type `In`; NoPayload: none.
 template <typename Out, typename In>
@@ -52,7 +69,7 @@ class TypedStream {
   template <typename Token = asio::use_awaitable_t<>>
   auto Read(Token&& token = Token()) {
     if constexpr (kAwaits<Token>) {
-      if (raw() && raw().backend_->MayReadAtOnce()) return ReadAtOnce();
+      if (reads_on_io_ && raw() && raw().backend_->MayReadAtOnce()) return ReadAtOnce();
     }
     return StartRead(std::forward<Token>(token));
   }
@@ -68,7 +85,8 @@ class TypedStream {
     internal::ScratchBuffer payload;
     absl::Status encoded = payload.Encode(*given);
     if constexpr (kAwaits<Token>) {
-      if (encoded.ok() && raw() && raw().backend_->MayWriteAtOnce(payload.payload()))
+      if (writes_on_io_ && encoded.ok() && raw() &&
+          raw().backend_->MayWriteAtOnce(payload.payload()))
         return WriteAtOnce(std::move(payload));
     }
     return StartWrite(std::move(payload), std::move(encoded), std::forward<Token>(token));
@@ -150,19 +168,26 @@ class TypedStream {
   // These two act only when they are awaited, and the operation may no longer be ready by then.
   asio::awaitable<Result> ReadAtOnce() {
     const asio::any_io_executor executor = co_await asio::this_coro::executor;
-    std::optional<Buffer> message = MayGoOn(executor) ? raw().backend_->TryRead() : std::nullopt;
-    if (message.has_value()) co_return Decoded(std::move(message), limits_);
+    const auto yielded = co_await internal::YieldQuery();
+    if (internal::HasYielded(yielded) && MayGoOn(executor, reads_on_io_)) {
+      std::optional<Buffer> message = raw().backend_->TryReadAtOnce();
+      if (message.has_value()) co_return Decoded(std::move(message), limits_);
+    }
     co_return co_await StartRead(asio::use_awaitable_t<>());
   }
   asio::awaitable<absl::Status> WriteAtOnce(internal::ScratchBuffer payload) {
     const asio::any_io_executor executor = co_await asio::this_coro::executor;
-    if (MayGoOn(executor) && raw().backend_->TryWrite(payload.payload()))
+    const auto yielded = co_await internal::YieldQuery();
+    if (internal::HasYielded(yielded) && MayGoOn(executor, writes_on_io_) &&
+        raw().backend_->TryWriteAtOnce(payload.payload()))
       co_return absl::OkStatus();
     co_return co_await StartWrite(std::move(payload), absl::OkStatus(), asio::use_awaitable_t<>());
   }
-  bool MayGoOn(const asio::any_io_executor& executor) {
+  // Only an io_context shows whether it was stopped. `on_io` spares other executors further attempts.
+  bool MayGoOn(const asio::any_io_executor& executor, bool& on_io) {
     const asio::io_context* const io = internal::IoContextOf(executor);
-    return raw() && (io == nullptr || !io->stopped());
+    on_io = io != nullptr;
+    return on_io && !io->stopped() && raw();
   }
 
   template <typename Callback>
@@ -200,6 +225,7 @@ class TypedStream {
   Stream own_;
   Stream* borrowed_ = nullptr;
   DecodeLimits limits_;
+  bool reads_on_io_ = true, writes_on_io_ = true;  // see MayGoOn
 };
 
 }  // namespace grid

@@ -119,8 +119,8 @@ class StreamEnd final : public StreamBackend,
   void StartWrite(PayloadRef payload, WriteHandler handler) override;
   bool MayReadAtOnce() override;
   bool MayWriteAtOnce(PayloadRef payload) override;
-  std::optional<Buffer> TryRead() override;
-  bool TryWrite(PayloadRef payload) override;
+  std::optional<Buffer> TryReadAtOnce() override;
+  bool TryWriteAtOnce(PayloadRef payload) override;
   ReadResult ReadBlocking() override;
   absl::Status WriteBlocking(PayloadRef payload) override;
   void StartReadPiece(PieceHandler handler) override;

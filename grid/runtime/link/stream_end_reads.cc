@@ -63,10 +63,12 @@ void StreamEnd::StartRead(StreamReader reader) {
 bool StreamEnd::MayReadAtOnce() {
   if (read_pieces_ || Inherited()) return false;
   std::lock_guard lock(mutex_);
-  return inbox_.unread() > 0 && link_ != nullptr && read_slice_.Continues(*link_->context().clock);
+  // Leave the I/O thread to Link::Later, which batches and limits its completions.
+  return inbox_.unread() > 0 && link_ != nullptr && LinkHere() == nullptr &&
+         read_slice_.Continues(*link_->context().clock);
 }
 
-std::optional<Buffer> StreamEnd::TryRead() {
+std::optional<Buffer> StreamEnd::TryReadAtOnce() {
   std::unique_lock lock(mutex_);
   if (inbox_.unread() == 0) return std::nullopt;
   StreamInbox::Taken taken = *inbox_.Take();

@@ -114,7 +114,7 @@ bool StreamEnd::MayWriteAtOnce(PayloadRef payload) {
          write_slice_.Continues(*link_->context().clock);
 }
 
-bool StreamEnd::TryWrite(PayloadRef payload) {
+bool StreamEnd::TryWriteAtOnce(PayloadRef payload) {
   std::unique_lock lock(mutex_);
   SettleBeforeWrite(lock);
   return WriteAhead(lock, payload, OutgoingMessage());
@@ -305,7 +305,7 @@ absl::Status StreamEnd::WriteBlockingFor(PayloadRef payload, std::optional<bool>
 absl::Status StreamEnd::WriteBlocking(PayloadRef payload, OutgoingMessage message,
                                       Timeout timeout) {
   if (absl::Status error = home_.loops->CheckMayBlock(); !error.ok()) return error;
-  if (!message.in_pieces() && TryWrite(payload)) return absl::OkStatus();
+  if (!message.in_pieces() && TryWriteAtOnce(payload)) return absl::OkStatus();
   std::optional<internal::Alarms::Id> alarm;
   absl::Status status = BlockingCall<absl::Status>([&](auto handler) {
     StartWrite(payload, message, WriteHandler(std::move(handler)));

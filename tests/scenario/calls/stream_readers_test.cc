@@ -2,6 +2,9 @@
 #include <algorithm>
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/detached.hpp>
+#include <boost/asio/post.hpp>
+#include <boost/asio/strand.hpp>
 #include <functional>
 #include <optional>
 
@@ -67,7 +70,7 @@ class StreamReaders : public ScenarioTest, public ::testing::WithParamInterface<
       ASSERT_EQ(next.value().value(), read_);
     }
   }
-  // Runs Results until `each` has cancelled it.
+  // Runs Results on the I/O thread, until `each` has cancelled it.
   void RunResults(const std::function<void()>& each) {
     bool ended = false;
     const auto take = [&](int number) {
@@ -81,13 +84,26 @@ class StreamReaders : public ScenarioTest, public ::testing::WithParamInterface<
             signal_.slot(), [&](const std::exception_ptr&, const absl::Status&) { ended = true; }));
     ASSERT_TRUE(cluster().RunUntil([&] { return ended; }, seconds(10)));
   }
+  // The messages that a reader on `own` takes before it yields.
+  int NextSlice(asio::io_context& own) {
+    const int before = read_;
+    while (read_ == before && own.poll_one() > 0) cluster().Drain();
+    return read_ - before;
+  }
+  asio::awaitable<void> AwaitReads(int count) {
+    for (; count > 0; --count) {
+      const End::Result next = co_await reader().Read();
+      EXPECT_EQ(next.value(), read_++);
+      CancelAt(cancel_at_);
+    }
+  }
   void CancelAt(int count) {
     if (read_ == count) signal_.emit(asio::cancellation_type::terminal);
   }
 
   std::optional<End> caller_, handler_;
   asio::cancellation_signal signal_;
-  int written_ = 0, read_ = 0;
+  int written_ = 0, read_ = 0, cancel_at_ = -1;
 };
 
 TEST_P(StreamReaders, CreditFollowsExactlyHalfOfTheWindow) {
@@ -113,7 +129,6 @@ TEST_P(StreamReaders, CancelledResultsLeavesTheNextMessageAndGivesItsCredit) {
   Read(1);
 }
 
-// Each call of poll_one runs one time slice of a reader that has an io_context of its own.
 TEST_P(StreamReaders, ResultsYieldsAfterItsSlice_AfterASlowCallback_AndAtAStop) {
   asio::io_context own;
   std::function<void()> each = [] {};
@@ -123,26 +138,56 @@ TEST_P(StreamReaders, ResultsYieldsAfterItsSlice_AfterASlowCallback_AndAtAStop) 
     each();
     return status;
   };
-  const auto next_slice = [&] {
-    const int before = read_;
-    while (read_ == before && own.poll_one() > 0) cluster().Drain();
-    return read_ - before;
-  };
   asio::co_spawn(own, reader().Results(take),
                  [](const std::exception_ptr&, const absl::Status& end) {
                    EXPECT_TRUE(absl::IsAborted(end)) << end;
                  });
-  EXPECT_EQ(next_slice(), 65);
+  EXPECT_EQ(NextSlice(own), 65);
   each = [&] { cluster().RunFor(microseconds(50)); };
-  EXPECT_EQ(next_slice(), 1);
+  EXPECT_EQ(NextSlice(own), 1);
   each = [&] { own.stop(); };
-  EXPECT_EQ(next_slice(), 1);
+  EXPECT_EQ(NextSlice(own), 1);
   own.restart();
   each = [&] {
     if (read_ == 70) status = absl::AbortedError("enough");
   };
-  EXPECT_EQ(next_slice(), 3);
+  EXPECT_EQ(NextSlice(own), 3);
   own.poll();
+}
+
+TEST_P(StreamReaders, CancellationEndsASlice) {
+  asio::io_context own;
+  cancel_at_ = 5;
+  asio::co_spawn(own, AwaitReads(20), asio::bind_cancellation_slot(signal_.slot(), asio::detached));
+  own.poll();
+  EXPECT_EQ(read_, 5);
+  Read(1);
+}
+
+TEST_P(StreamReaders, NewCoroutineReadsNothingInsideItsSpawn) {
+  asio::io_context own;
+  asio::co_spawn(own, AwaitReads(2), [&](const std::exception_ptr&) {
+    asio::co_spawn(own, AwaitReads(2), asio::detached);
+    EXPECT_EQ(read_, 2);
+  });
+  own.poll();
+  EXPECT_EQ(read_, 4);
+}
+
+TEST_P(StreamReaders, ReaderOnAStrandYieldsForEachMessage) {
+  asio::io_context own;
+  asio::co_spawn(asio::make_strand(own), AwaitReads(3), asio::detached);
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(NextSlice(own), 1);
+  own.poll();
+}
+
+TEST_P(StreamReaders, ReaderOnTheIoThreadYieldsWithinItsBacklog) {
+  int seen = kWindow;
+  RunResults([&] {
+    if (read_ == 1) asio::post(cluster().io(), [&] { seen = read_; });
+    CancelAt(kWindow);
+  });
+  EXPECT_LT(seen, kWindow);
 }
 
 TEST_P(StreamReaders, ReadThatIsNeverAwaitedTakesNoMessage) {
