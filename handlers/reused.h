@@ -71,25 +71,28 @@ class Reused {
   const T* operator->() const { return std::addressof(**this); }
 
  private:
+  friend struct Codec<Reused>;
   struct Idle {
     std::unique_ptr<T> value;
+    size_t bytes;
     size_t total_bytes;  // of this value and those before it in the list
   };
 
-  static std::unique_ptr<T> Take() {
+  static std::unique_ptr<T> Take(size_t most_bytes = kMaxIdleBytes) {
     std::vector<Idle>* const idle = internal::ThreadIdle<Idle>();
-    if (idle == nullptr || idle->empty()) return std::make_unique<T>();
+    if (idle == nullptr || idle->empty() || idle->back().bytes > most_bytes)
+      return std::make_unique<T>();
     std::unique_ptr<T> value = std::move(idle->back().value);
     idle->pop_back();
     return value;
   }
   // Counts the capacities, because small payloads can each grow another element.
   void Keep() noexcept try {
-    size_t bytes = sizeof(T) + internal::TrimForReuse(*value_);
+    const size_t bytes = sizeof(T) + internal::TrimForReuse(*value_);
     std::vector<Idle>* const idle = internal::ThreadIdle<Idle>();
     if (idle == nullptr || idle->size() == kMaxIdle) return;
-    if (!idle->empty()) bytes += idle->back().total_bytes;
-    if (bytes <= kMaxIdleBytes) idle->push_back(Idle{std::move(value_), bytes});
+    const size_t total = bytes + (idle->empty() ? 0 : idle->back().total_bytes);
+    if (total <= kMaxIdleBytes) idle->push_back(Idle{std::move(value_), bytes, total});
   } catch (...) {
     value_.reset();  // an allocation or a field's constructor has failed
   }
@@ -105,7 +108,9 @@ struct Codec<Reused<T>> {
   static absl::Status Decode(BytesView bytes, Reused<T>& value, const DecodeLimits& limits) {
     if (internal::kMayBeAbsent<T> && bytes.empty()) return absl::OkStatus();
     // Set `value` only on success, because an error leaves parts of the earlier value.
-    Reused<T> decoded = Reused<T>::ForOverwrite();
+    Reused<T> decoded;
+    // Give a small message no large donor, because the program may hold many such messages.
+    decoded.value_ = Reused<T>::Take(sizeof(T) + 4096 + 64 * bytes.size());
     internal::MessagePackDecoder decoder(bytes, limits);
     const internal::MsgpackError error = internal::ReadOver(decoder, *decoded);
     if (error != internal::MsgpackError::kOk) return decoder.Describe(error);

@@ -14,6 +14,7 @@
 #include <string_view>
 
 #include "handlers/internal/schema_of.h"
+#include "handlers/typed.h"
 #include "serialization/attachment.h"
 #include "serialization/codec.h"
 #include "serialization/messagepack.h"
@@ -52,7 +53,9 @@ class DeclaredMessage {
  public:
   template <typename Req, typename Resp>
   DeclaredMessage(const MessageType<Req, Resp>& type)  // NOLINT(google-explicit-constructor)
-      : name_(type.name()), schemas_(&internal::kSchemasOf<Req, NoPayload, Resp>) {}
+      : name_(type.name()),
+        schemas_(&internal::kSchemasOf<typename internal::DescribedAs<Req>::type, NoPayload,
+                                       typename internal::DescribedAs<Resp>::type>) {}
 
   std::string_view name() const { return name_; }
   // For the library.

@@ -298,6 +298,12 @@ TEST(ReusedValue, HugeValueIsNotKept) {
   EXPECT_EQ(CapacityOf(*Reused<Listing>::ForOverwrite()), 0u);
 }
 
+TEST(ReusedValue, SmallMessageDoesNotHoldTheMemoryOfALargeOne) {
+  const auto others = TakeIdle<Listing>();
+  Received(Listing(1, Leaf{std::string(kBound / 2, 'x'), 1}));
+  EXPECT_LT(CapacityOf(*Received(Listing(1))), 1000u);
+}
+
 TEST(ReusedValue, ValuesThatEachGrowAnotherElementStayBounded) {
   const auto others = TakeIdle<Listing>();
   size_t most = 0;
