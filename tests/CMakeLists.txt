@@ -42,9 +42,11 @@ grid_gtest(core_scenario_tests CORE SHARDS 2 TIMEOUT 2400 SOURCES ${core_sources
 grid_join(scenario_sources scenario_actors "tests/scenario/(actors|topics)/")
 grid_join(scenario_sources scenario_cluster)
 grid_gtest(scenario_tests SHARDS 4 TIMEOUT 2400 SAMPLE 5 SOURCES ${scenario_sources} LABELS scenario)
-add_test(NAME digest_test COMMAND nice "${PROJECT_SOURCE_DIR}/tools/dev/digests" --twice $<TARGET_FILE:scenario_tests> 2)
 # Sanitized programs run with fixed addresses, so their two runs would prove nothing.
-set_tests_properties(digest_test PROPERTIES LABELS scenario DISABLED "$<BOOL:${GRID_SANITIZE}>")
+if(NOT GRID_SANITIZE)
+  add_test(NAME digest_test COMMAND nice "${PROJECT_SOURCE_DIR}/tools/dev/digests" --twice $<TARGET_FILE:scenario_tests> 2)
+  set_tests_properties(digest_test PROPERTIES LABELS scenario)
+endif()
 
 # Generated workloads, for handlers, peer groups, links and memory. They compute, so they are optimised.
 grid_glob(load_sources load/*.cc)
