@@ -117,7 +117,7 @@ TEST_F(StreamInboxTest, ErrorDoesNotDiscardUnreadPieces) {
 
 TEST(StreamInbox, AsksForSettlingWhenCreditIsDue_After64KiB_OrWhenEmpty) {
   StreamInbox inbox;
-  for (int i = 0; i < 100; ++i) inbox.Put({Buffer::CopyOf(Bytes(1024)), true});
+  for (int i = 0; i < 100; ++i) inbox.Put({Buffer::CopyOf(AsBytes(std::string(1024, 'x'))), true});
   const auto reads_until_asked = [&](Credits until_grant) {
     inbox.SettleAfter(until_grant);
     for (bool asked = false; !asked;) asked = inbox.Take().value().must_settle;
