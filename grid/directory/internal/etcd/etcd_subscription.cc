@@ -1,7 +1,8 @@
-// Subscribe of an EtcdBackend: all entries at one revision, in pages, then the changes from the next one on.
+// Subscribe of an EtcdBackend: all entries at one revision, then the changes from the next one on.
 #include <algorithm>
 #include <boost/json/serialize.hpp>
 #include <chrono>
+#include <limits>
 #include <map>
 #include <string>
 #include <utility>
@@ -20,6 +21,8 @@ constexpr int kMostUnanswered = 3;
 // A watch that can't ask for its progress is opened again after this time. That ends its wait at a
 // hung etcd member, and comes before the idle timeout of most proxies.
 constexpr std::chrono::seconds kReopenAfter{30};
+// A list is read in pages only after it has timed out as a whole, because each page costs a round trip.
+constexpr size_t kAllKeys = std::numeric_limits<size_t>::max();
 // The first page has so few keys that the largest entries still arrive in time at 10 Mbit/s. A later
 // page is sized to take one attempt. It has at most kPageFactor times the keys of the last one, and
 // as many attempts as its time limit.
@@ -38,7 +41,7 @@ class EtcdSubscription final : public Subscription {
         sink_(sink),
         feeds_(std::move(feeds)),
         timer_(io, gateway_->clock(), [this] { CheckProgress(); }) {
-    AskForPage(kFirstPageKeys);
+    AskForPage(feed_ || gateway_->has_long_lists() ? kFirstPageKeys : kAllKeys);
   }
   ~EtcdSubscription() override {
     *alive_ = false;
@@ -50,7 +53,7 @@ class EtcdSubscription final : public Subscription {
   void AskForPage(size_t keys) {
     // A feed needs only the revision, so it reads a single key.
     json::object request = etcd::Range(next_key_, feed_ ? range_.begin + '\0' : range_.end);
-    request["limit"] = std::to_string(keys);
+    if (keys != kAllKeys) request["limit"] = std::to_string(keys);
     if (seen_ != 0) request["revision"] = std::to_string(seen_);
     gateway_->Ask("/v3/kv/range", std::move(request),
                   seen_ == 0 ? attempt_ : kPageFactor * attempt_,
@@ -70,6 +73,7 @@ class EtcdSubscription final : public Subscription {
 
   void OnPage(const json::object& page, size_t keys, Duration took) {
     if (seen_ == 0) seen_ = etcd::Revision(page);
+    if (gateway_->Now() - began_ > 2 * attempt_) gateway_->OnLongList();
     const json::array& pairs = JsonArray(page, "kvs");
     listed_bytes_ += json::serialize(pairs).size();
     if (const size_t most = gateway_->options().max_answer_bytes; listed_bytes_ > most) {
@@ -83,7 +87,7 @@ class EtcdSubscription final : public Subscription {
       keys_->OnPut(JsonObject(pair), *entry);
       listed_.push_back(*std::move(entry));
     }
-    if (JsonTrue(page, "more") && !pairs.empty()) {
+    if (keys != kAllKeys && JsonTrue(page, "more") && !pairs.empty()) {
       next_key_ = EtcdBytes(JsonObject(pairs.back()), "key") + '\0';
       const double factor = took * kPageFactor <= attempt_ ? kPageFactor : 1.0 * attempt_ / took;
       return AskForPage(
@@ -173,6 +177,7 @@ class EtcdSubscription final : public Subscription {
   const std::string prefix_;
   const etcd::EtcdRange range_;
   const Duration attempt_;
+  const TimePoint began_ = gateway_->Now();
   SubscriptionSink& sink_;
   const bool feed_ = sink_.use() == WatchUse::kFeed;
   const std::shared_ptr<EtcdFeeds> feeds_;

@@ -40,7 +40,7 @@ class SlowEtcd final : public HttpClient {
     }
     const bool refused = request.contains("revision") && std::exchange(compacts, false);
     std::string body = refused ? R"({"error":"compacted","code":11})" : Page(request);
-    const Duration takes = milliseconds(body.size() / bytes_per_ms);
+    const Duration takes = latency + milliseconds(body.size() / bytes_per_ms);
     timeouts += takes > post.limit;
     alarms_->After(std::min(takes, post.limit),
                    [late = takes > post.limit, refused, body = std::move(body),
@@ -55,6 +55,7 @@ class SlowEtcd final : public HttpClient {
 
   std::map<std::string, std::string> table;
   size_t bytes_per_ms = 50;
+  Duration latency = {};
   bool compacts = false;  // the revision of the next list
   size_t timeouts = 0;
   uint64_t listed_at = 0, watched_from = 0;  // the revisions of the last list of patterns
@@ -146,11 +147,26 @@ class PatternListTest : public RecipientsTest {
   SlowEtcd* etcd_ = nullptr;
 };
 
-TEST_F(PatternListTest, LongListArrivesAtOneRevisionWithoutATimeout) {
+TEST_F(PatternListTest, ListThatArrivesInTimeCostsOneRoundTrip) {
+  UseEtcd();
+  etcd_->bytes_per_ms = 100'000;
+  etcd_->latency = milliseconds(1'200);
+  Watcher watcher = At("self").Watch(Selector::Under(*Path::Parse(kPatternsPath))).value();
+  testing::Probe<absl::StatusOr<WatchEvent>> event("Next");
+  watcher.Next(event.Handler());
+  RunFor(seconds(2));
+  ASSERT_TRUE(event.done());
+  EXPECT_EQ(event.value().value().entries.size(), kPatterns);
+}
+
+TEST_F(PatternListTest, LongListArrivesAtOneRevisionInPagesThatDoNotTimeOut) {
   UseEtcd();
   EXPECT_EQ(Publish().value(), kPatterns / 100);
-  EXPECT_EQ(etcd_->timeouts, 0u);
+  EXPECT_EQ(etcd_->timeouts, 1u) << "only the whole list";
   EXPECT_EQ(etcd_->watched_from, etcd_->listed_at);
+  const Watcher later = At("self").Watch(Selector::Under(*Path::Parse("grid-patterns/r"))).value();
+  RunFor(seconds(3));
+  EXPECT_EQ(etcd_->timeouts, 1u) << "a later list begins with pages";
 }
 
 TEST_F(PatternListTest, ListContinuesAfterAPageHasTimedOut) {
@@ -159,7 +175,7 @@ TEST_F(PatternListTest, ListContinuesAfterAPageHasTimedOut) {
   for (int i = 0; i < 300; ++i)
     etcd_->table[absl::StrCat("p/grid-patterns/r/1200?", i)] = std::string(1'200, 'x');
   EXPECT_EQ(Publish().value(), kPatterns / 100);
-  EXPECT_GT(etcd_->timeouts, 0u);
+  EXPECT_GT(etcd_->timeouts, 1u);
 }
 
 TEST_F(PatternListTest, WatchBeginsItsListAgainAfterACompaction) {
@@ -168,7 +184,7 @@ TEST_F(PatternListTest, WatchBeginsItsListAgainAfterACompaction) {
   Watcher watcher = At("self").Watch(Selector::Under(*Path::Parse(kPatternsPath))).value();
   testing::Probe<absl::StatusOr<WatchEvent>> event("Next");
   watcher.Next(event.Handler());
-  RunFor(seconds(8));
+  RunFor(seconds(8 + 2 * 2));  // each of the two lists first times out as a whole
   ASSERT_TRUE(event.done());
   EXPECT_EQ(event.value().value().entries.size(), kPatterns);
 }
