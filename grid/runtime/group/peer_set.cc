@@ -57,6 +57,18 @@ double OthersFailureRate(const GroupSubroute& subroute, const GroupEndpoint& end
   return lowest;
 }
 
+// Whether the stream that has just timed out shows a hung peer: the last stream at another peer has come
+// further, and none at this peer has done so meanwhile. Watches and long polls time out at every peer.
+bool ShowsHungPeer(const ChosenPeer& to, HandlerId handler) {
+  const StreamProgress own = to.endpoint->progress.at(handler.value());
+  if ((own.last == StreamProgress::kNothing ? own.message_at : own.success_at) >= to.stream_turn)
+    return false;
+  return std::ranges::any_of(to.subroute->endpoints, [&](const auto& other) {
+    const auto found = other->progress.find(handler.value());
+    return found != other->progress.end() && found->second.last > own.last;
+  });
+}
+
 // Stands in for a host that is not in the set.
 ChosenPeer OutsideOfGroup(const std::string& host, std::shared_ptr<Peer> peer) {
   return {.endpoint = std::make_shared<GroupEndpoint>(std::make_shared<GroupMember>(host, false)),
@@ -252,6 +264,9 @@ void PeerSet::UpdateRotation(GroupSubroute& subroute, bool with_probes) {
 std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
     GroupSubroute& subroute, const Rotation<GroupEndpoint>::Endpoints& among, Routing::Mode mode,
     const std::shared_ptr<GroupEndpoint>& usual, Tried tried, HandlerId handler) {
+  // Skip the search where possible, because a stream picks once for each peer that is down.
+  const bool by_load = mode == Routing::Mode::kLeastOutstanding && tried.empty();
+  if (usual == nullptr || (!by_load && !usual->stream_health.avoided())) return usual;
   const PeerHealth::Position at = {core_->context().clock->Now(), subroute.turn};
   std::vector<const std::shared_ptr<GroupEndpoint>*> usable;
   usable.reserve(among.size());
@@ -293,6 +308,7 @@ void PeerSet::BeginStream(ChosenPeer& to, HandlerId handler, bool may_probe) {
   GroupEndpoint& endpoint = *to.endpoint;
   ++to.member().open_streams[handler.value()];
   to.period = endpoint.stream_health.period();
+  to.stream_turn = to.subroute->turn;
   const TimePoint now = core_->context().clock->Now();
   if (!may_probe || !endpoint.stream_health.ProbeIsDue({now, to.subroute->turn})) return;
   endpoint.stream_health.OnProbeStarted();
@@ -353,20 +369,25 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
 
 // --- Learning ---
 
-void PeerSet::OnStreamMessage(const ChosenPeer& to) {
-  if (to.stream_probe == 0) return;
+void PeerSet::OnStreamMessage(const ChosenPeer& to, HandlerId handler) {
   std::lock_guard lock(mutex_);
-  if (to.stream_probe != to.endpoint->stream_probe) return;
+  to.endpoint->progress[handler.value()].message_at = to.subroute->turn;
+  if (to.stream_probe == 0 || to.stream_probe != to.endpoint->stream_probe) return;
   EndStreamProbe(*to.endpoint);
   LearnFromStream(*to.subroute, *to.endpoint, /*failed=*/false);
 }
 
-void PeerSet::OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome) {
+void PeerSet::OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome,
+                            bool had_message) {
   const bool responded = outcome.ok() || DeliveryOf(outcome) == Delivery::kExecuted;
   const bool failed = !outcome.ok() && IsPeerFailure(outcome);
   // A cancellation, a drain or a lost connection says nothing about the subroute.
-  const bool counts = failed ? to.peer->TakesCalls() && !to.peer->drains() : responded;
+  bool counts = failed ? to.peer->TakesCalls() && !to.peer->drains() : responded;
   std::lock_guard lock(mutex_);
+  StreamProgress& progress = to.endpoint->progress[handler.value()];
+  progress.last = had_message ? StreamProgress::kMessage : StreamProgress::kNothing;
+  if (outcome.ok()) progress = {StreamProgress::kSuccess, to.subroute->turn, to.subroute->turn};
+  if (absl::IsDeadlineExceeded(outcome)) counts = counts && ShowsHungPeer(to, handler);
   const auto open = to.member().open_streams.find(handler.value());
   if (--open->second == 0) to.member().open_streams.erase(open);
   if (outcome.ok()) {

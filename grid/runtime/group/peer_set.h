@@ -68,6 +68,14 @@ struct PeerSilence {
   Duration overtaken_in{0};  // the duration of the latest hedge that has won
 };
 
+// How far the streams of one handler have come at one peer. Times are turns of the subroute.
+struct StreamProgress {
+  enum Stage : uint8_t { kNothing, kMessage, kSuccess };
+
+  Stage last = kNothing;                    // of the last stream that has ended
+  uint64_t message_at = 0, success_at = 0;  // the latest; a success counts as a message too
+};
+
 // A member on one subroute, as a Rotation needs it. Guarded by the mutex of the set.
 struct GroupEndpoint {
   explicit GroupEndpoint(std::shared_ptr<GroupMember> of)
@@ -85,7 +93,8 @@ struct GroupEndpoint {
   uint64_t stream_probe = 0;  // the turn of the stream that probes it; 0: none
   TimePoint stream_probe_began;
   absl::flat_hash_set<uint16_t> refusing;  // the handlers whose last stream ended with an error
-  PeerSilence silence;                     // of all handlers together
+  absl::flat_hash_map<uint16_t, StreamProgress> progress;  // by handler
+  PeerSilence silence;                                     // of all handlers together
   // For each handler that has lost to a hedge here. Reads from a disk may hang while its page cache
   // still accepts writes, so only a response of the same handler ends this silence.
   std::map<HandlerId, PeerSilence> handler_silence;
@@ -114,6 +123,7 @@ struct ChosenPeer {
   uint32_t period = 0;  // of its health
   bool probe = false;
   uint64_t stream_probe = 0;  // as in GroupEndpoint
+  uint64_t stream_turn = 0;   // of the subroute, when the stream began
 };
 
 enum class HedgeGrant { kNone, kRefused, kGranted };
@@ -151,9 +161,10 @@ class PeerSet {
   // `overtaken_in`: a hedge was quicker, and took this long.
   void Report(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome, TimePoint begun,
               Duration timeout, std::optional<Duration> overtaken_in = std::nullopt);
-  void OnStreamMessage(const ChosenPeer& to);
+  void OnStreamMessage(const ChosenPeer& to, HandlerId handler);
   // kCancelled if the outcome is not known.
-  void OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome);
+  void OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome,
+                     bool had_message);
 
   // Counts a call that may be hedged, and returns after how long; nothing with a single peer.
   std::optional<HedgeDelay::Choice> ChooseHedgeDelay(HandlerId handler, double percentile,

@@ -5,6 +5,7 @@
 #include <deque>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "grid/peer_group.h"
@@ -56,10 +57,10 @@ class GroupStreamsTest : public ScenarioTest {
 
   // The streams stay open at the caller, which never reads them.
   Shares Streams(const AnyPeer& to, int count, Duration apart = milliseconds(10),
-                 const Download& handler = kDownload) {
+                 const Download& handler = kDownload, const OpenOptions& options = {}) {
     served_ = {};
     for (int i = 0; i < count; ++i) {
-      open_.push_back(handler.Open(to).value());
+      open_.push_back(handler.Open(to, options).value());
       cluster().RunFor(apart);
     }
     return served_;
@@ -162,6 +163,39 @@ TEST_F(GroupStreamsTest, OtherErrorsCancellationsAndDrainsAreNoFailures) {
     stream.Finish(stream.raw().draining() ? absl::UnavailableError("draining") : absl::OkStatus());
   cluster().RunFor(seconds(1));
   EXPECT_EQ(group_->Stats().skipped, 0u);
+}
+
+TEST_F(GroupStreamsTest, WatchesThatTimeOutAtEveryPeerStaySpread) {
+  // So many of each peer's ten watches get a message, or end with success.
+  const std::vector<std::pair<int, bool>> kinds = {{0, false}, {10, false}, {1, false}, {1, true}};
+  for (const auto& [busy, ends] : kinds) {
+    group_ = PeerGroup::Of(cluster().manager(0), {Name(0), Name(1), Name(2)}).value();
+    Streams(group_->Any(), 30);  // successes of another handler are no evidence against the watches
+    for (int round = 0; round < 3; ++round) {
+      served_ = {};
+      const TimePoint end = cluster().Now() + seconds(30);
+      for (int i = 0; i < 30; ++i) {
+        const bool is_busy = i / 3 >= 10 - busy;
+        replicas_.fill({.keeps = !(is_busy && ends), .sends = is_busy});
+        open_.push_back(kWatch.Open(group_->Any(), {.deadline = end}).value());
+        cluster().RunFor(milliseconds(10));
+      }
+      cluster().RunFor(seconds(31));
+      EXPECT_THAT(served_, Each(10)) << "round " << round << ", busy " << busy << ", ends " << ends;
+    }
+    EXPECT_EQ(group_->Stats().skipped, 0u);
+    replicas_ = {};
+  }
+}
+
+TEST_F(GroupStreamsTest, AvoidAPeerThatHangsBeforeOrAfterItsFirstMessage) {
+  for (const bool sends : {false, true}) {
+    group_ = PeerGroup::Of(cluster().manager(0), {Name(0), Name(1), Name(2)}).value();
+    replicas_[1] = {.keeps = true, .sends = sends};
+    const Shares shares =
+        Streams(group_->Any(), 15, milliseconds(30), kDownload, {.timeout = milliseconds(20)});
+    EXPECT_EQ(shares[1], 3) << sends;
+  }
 }
 
 TEST_F(GroupStreamsTest, LeastOutstandingCountsOpenStreamsOnlyForTheirHandler) {

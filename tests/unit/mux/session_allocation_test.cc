@@ -1,4 +1,4 @@
-// Once warm, messages go through a session without touching the heap.
+// Once warm, messages go through a session without touching the heap. A group chooses a peer without it too.
 //
 // This file replaces the global allocation functions of the test program by ones that count while a
 // test asks for it, on its thread only. Not under a sanitizer, which replaces them itself.
@@ -9,7 +9,11 @@
 #include <new>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "grid/peer_group.h"
+#include "grid/testing/cluster.h"
+#include "handlers/stream_handler.h"
 #include "tests/unit/mux/session_fixture.h"
 
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
@@ -374,6 +378,23 @@ TEST_F(SessionAllocation, Pings_AllocateNothing) {
   run();
   EXPECT_EQ(Allocations(run), 0);
   EXPECT_GT(counters_[0].round_trip_ns.Get() + counters_[0].last_pong_ns.Get(), 0u);
+}
+
+// LocalFirst never searches the group for a stream, and otherwise chooses like round robin here.
+TEST(GroupAllocation, AStreamBuildsNoListOfPeersForEachOneThatIsDown) {
+  constexpr StreamHandler<NoPayload, NoPayload, int> kWatch{HandlerId{42}};
+  testing::Cluster cluster({.nodes = 20});
+  ASSERT_TRUE(cluster.Start(0).ok());
+  std::vector<std::string> hosts;
+  for (int node = 1; node < 20; ++node) hosts.push_back(cluster.name(node));
+  const PeerGroup group = PeerGroup::Of(cluster.manager(0), hosts).value();
+  const auto allocations_with = [&](const Routing& routing) {
+    const auto open = [&, any = group.Any(routing)] { EXPECT_FALSE(kWatch.Open(any).ok()); };
+    open();
+    return Allocations(open);
+  };
+  const int without_search = allocations_with(Routing::LocalFirst());
+  EXPECT_LE(allocations_with(Routing::RoundRobin()), without_search);
 }
 
 }  // namespace
