@@ -42,6 +42,13 @@ std::vector<std::string> LiveMembers(const Membership* membership) {
   return names;
 }
 
+bool HoldsLease(const ClusterMembership* members, const std::string& name) {
+  if (members == nullptr) return false;
+  const std::shared_ptr<const MembershipView> registered = members->registered().View();
+  const Member* const member = registered->Find(name);
+  return member != nullptr && member->state == MemberState::kUp;
+}
+
 bool Rebalances(const KindTable& table) {
   return std::any_of(table.kinds().begin(), table.kinds().end(),
                      [](const auto& kind) { return kind.second.rebalance > 0; });
@@ -222,6 +229,10 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
     // Not all peers: the program may have added some that belong to another cluster.
     election_->AlsoAsk([weak = std::weak_ptr(members_)] { return LiveMembers(weak.lock().get()); });
   }
+  SystemCore::Of(*actors_).context()->locations().departed_patterns().SetLeases(
+      [weak = std::weak_ptr(members_)](const std::string& member) {
+        return HoldsLease(weak.lock().get(), member);
+      });
   if (!options_.client) {
     load_ = std::make_unique<LoadReport>(io_, manager, *actors_, members_->gossip(), clock_);
     comparison_ = std::make_unique<SettingsComparison>(

@@ -149,14 +149,23 @@ TEST_F(PatternCostsTest, LimitAcrossTopicsAlsoTrimsABurstToAKilledActor) {
   EXPECT_EQ(Flood(fleet, /*pause=*/{}), 19u);
 }
 
-TEST_F(PatternCostsTest, LimitAcrossTopicsAppliesWhileADeadMemberIsStillListed) {
-  Fleet fleet({.node = {.lease = seconds(60)}});
-  fleet.simulation.RunFor(seconds(60));
-  fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});
-  MakePublishers(fleet, Slow::kWaitFor);
-  fleet.simulation.Crash(kHost);
-  fleet.simulation.RunFor(seconds(30));
-  EXPECT_EQ(Flood(fleet), 19u);
+TEST_F(PatternCostsTest, SubscriberOfASilentMemberGetsAllTopicsBacklogsAtItsReturn) {
+  for (const Form form : {Form::kActor, Form::kToken}) {
+    for (const bool frozen : {true, false}) {
+      SCOPED_TRACE(absl::StrCat("form ", static_cast<int>(form), frozen ? ", frozen" : ", cut"));
+      Fleet fleet({});
+      const Listener& listener = fleet.Subscribe({.filters = {kAllDevices}, .form = form});
+      MakePublishers(fleet, Slow::kWaitFor);
+      if (frozen) fleet.simulation.SetSuspended(kHost, true);
+      for (int node = 0; !frozen && node < fleet.simulation.size(); ++node) {
+        if (node != kHost) fleet.simulation.SetCut(kHost, node, true);
+      }
+      fleet.simulation.RunFor(seconds(40));
+      EXPECT_EQ(Flood(fleet), kMessages);
+      fleet.Settle(seconds(30));
+      EXPECT_EQ(listener.lines.size(), fleet.lines.size());
+    }
+  }
 }
 
 TEST_F(PatternCostsTest, LiteralMovingAndSlowSubscribersKeepALimitForEachTopic) {
@@ -203,7 +212,20 @@ TEST_F(PatternCostsTest, QuietTopicsGoOnExpectingASubscriberWhoseMemberHasCrashe
   fleet.simulation.Crash(kHost);
   fleet.simulation.RunFor(seconds(130));
   EXPECT_FALSE(known.expired());
+  fleet.Settle(seconds(20));
   EXPECT_EQ(Flood(fleet), 19u);
+}
+
+TEST_F(PatternCostsTest, SubscriberWithoutALeaseGoesOnReceiving) {
+  for (const int publisher : {kOtherHost, kClient}) {
+    Fleet fleet({});
+    const Listener& listener = fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kToken});
+    fleet.WarmUp(topics_, publisher);
+    for (int voter = 0; voter < 3; ++voter) fleet.simulation.SetCut(kHost, voter, true);
+    fleet.simulation.RunFor(seconds(130));
+    fleet.WarmUp(topics_, publisher);
+    EXPECT_EQ(listener.lines.size(), fleet.lines.size()) << publisher;
+  }
 }
 
 TEST_F(PatternCostsTest, QuietTopicsReleaseAnEndedSubscriberAndKeepTheOthers) {

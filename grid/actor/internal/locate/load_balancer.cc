@@ -59,8 +59,9 @@ Candidate::Candidate(const Entry& entry, std::string_view self)
       single_use(entry.attributes.contains(kSingleUseName)),
       follows_actor(entry.attributes.contains(kFollowsActor)),
       mailbox(MailboxOf(entry)),
-      pattern(PatternOf(entry).empty() ? nullptr
-                                       : std::make_shared<PatternSubscription>(PatternOf(entry))),
+      pattern(PatternOf(entry).empty()
+                  ? nullptr
+                  : std::make_shared<PatternSubscription>(PatternOf(entry), entry.member)),
       draining(Drains(entry, self)) {
   if (exclusive) return;
   const auto marker = entry.attributes.find(kSubscribedActor);

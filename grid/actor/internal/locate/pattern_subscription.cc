@@ -24,6 +24,11 @@ void DepartedPatterns::SetSweep(std::function<void()> sweep) {
   sweep_ = std::move(sweep);
 }
 
+void DepartedPatterns::SetLeases(std::function<bool(const std::string&)> holds_lease) {
+  const std::lock_guard lock(mutex_);
+  holds_lease_ = std::move(holds_lease);
+}
+
 void DepartedPatterns::Add(const std::shared_ptr<PatternSubscription>& unlisted, TimePoint now) {
   unlisted->unlisted_at = now;
   const std::lock_guard lock(mutex_);
@@ -40,9 +45,14 @@ void DepartedPatterns::Check(TimePoint now) {
   std::function<void()> sweep;
   {
     const std::lock_guard lock(mutex_);
-    std::erase_if(departed_, [](const auto& weak) {
+    std::erase_if(departed_, [&holds_lease = holds_lease_](const auto& weak) {
       const auto pattern = weak.lock();
-      return pattern == nullptr || pattern->fate == PatternSubscription::Fate::kMoving;
+      if (pattern == nullptr || pattern->fate == PatternSubscription::Fate::kMoving) return true;
+      if (pattern->fate == PatternSubscription::Fate::kUnsubscribed) return false;
+      if (holds_lease != nullptr && holds_lease(pattern->member)) return false;
+      // Go on expecting it, because a subscriber with a shared name outlives its member's lease.
+      pattern->unlisted_at = TimePoint::max();
+      return true;
     });
     if (departed_.empty()) return;
     CheckLater(now);

@@ -30,10 +30,11 @@ struct PatternSubscription {
   // Topics expect the return of an unlisted subscription at least this long.
   static constexpr std::chrono::seconds kExpectedFor{60};
 
-  explicit PatternSubscription(std::string_view pattern) : text(pattern) {}
+  PatternSubscription(std::string_view pattern, std::string at)
+      : text(pattern), member(std::move(at)) {}
   void Learn(Fate news);
 
-  const std::string text;
+  const std::string text, member;
   std::atomic<Fate> fate{Fate::kUnknown};
   std::atomic<TimePoint> unlisted_at{TimePoint::max()};
   std::atomic<size_t> backlog_bytes{0};  // the sum of its BacklogShares
@@ -63,6 +64,9 @@ class DepartedPatterns final : public std::enable_shared_from_this<DepartedPatte
   // `sweep` runs on the control thread, twice in kExpectedFor, while a topic still holds an unlisted
   // subscription that is not known to move.
   void SetSweep(std::function<void()> sweep);
+  // A subscription expires only while `holds_lease` is true for its member, and never without it. That
+  // function must not call a Location.
+  void SetLeases(std::function<bool(const std::string& member)> holds_lease);
   // A Location may hold its lock.
   void Add(const std::shared_ptr<PatternSubscription>& unlisted, TimePoint now);
 
@@ -73,6 +77,7 @@ class DepartedPatterns final : public std::enable_shared_from_this<DepartedPatte
   const std::shared_ptr<Alarms> alarms_;
   std::mutex mutex_;
   std::function<void()> sweep_ ABSL_GUARDED_BY(mutex_);
+  std::function<bool(const std::string&)> holds_lease_ ABSL_GUARDED_BY(mutex_);
   // There is an alarm unless it is empty.
   std::vector<std::weak_ptr<PatternSubscription>> departed_ ABSL_GUARDED_BY(mutex_);
 };

@@ -55,8 +55,8 @@ void TopicSubscriber::NoteFateOfPattern(const absl::Status& why, bool unsubscrib
     pattern->Learn(Fate::kUnsubscribed);
   } else if (closed && FateOf(why) == TargetFate::kUnknown && !target->single_use) {
     pattern->Learn(Fate::kMoving);
-  } else if (FateOf(why) != TargetFate::kRegisteredAgain &&
-             (closed || IsNoSuchTarget(why) || IsDisconnected(why) || absl::IsNotFound(why))) {
+  } else if (FateOf(why) != TargetFate::kRegisteredAgain && (closed || IsNoSuchTarget(why))) {
+    // Count only the member's own word, because a silent member may return with its subscriber.
     pattern->Learn(Fate::kCrashed);
   }
 }
@@ -65,11 +65,7 @@ bool TopicSubscriber::FitsAcrossTopics(const TopicItem* item, const PublisherOpt
                                        Publications& publications) {
   using Fate = PatternSubscription::Fate;
   const auto& pattern = target->pattern;
-  if (pattern == nullptr) return true;
-  const Fate fate = pattern->fate;
-  const auto& health = member->health;
-  const bool down = health != nullptr && *health == MemberHealth::kDown;
-  if (PatternMoves(*target) || (fate == Fate::kUnknown && !down)) return true;
+  if (pattern == nullptr || PatternMoves(*target) || pattern->fate == Fate::kUnknown) return true;
   const size_t more = item != nullptr ? item->bytes + sizeof(TopicItem) : 0;
   const size_t oldest = std::max<size_t>(queue.sent(), 1);
   while (!share.Reserve(pattern, queue.bytes() + queue.awaited() * sizeof(TopicItem), more,
