@@ -99,6 +99,22 @@ ComparedSettings ComparedSettingsOf(const NodeOptions& options, const Manager& m
   return settings;
 }
 
+void OmitRestoredFolders(ComparedSettings& settings, const Manager& manager,
+                         const MembershipView& view) {
+  for (const auto& entry : StateFoldersOf(manager)) {
+    const StateFolder& folder = entry.second;
+    if (folder.first_id.empty() || folder.id == folder.first_id || folder.id == kMissingFolderId)
+      continue;
+    const auto is_outdated = [&](const Member& member) {
+      const bool rereads =
+          member.Attribute(kSettingsAttribute).find(") ") != std::string_view::npos;
+      return member.state != MemberState::kDown && !rereads &&
+             PublishedSettingsOf(member)[entry.first] == folder.first_id;
+    };
+    if (std::ranges::any_of(view.members, is_outdated)) settings.erase(entry.first);
+  }
+}
+
 ComparedSettings TakeNewerSettings(ComparedSettings& settings) {
   ComparedSettings newer;
   newer.insert(settings.extract(kRulesSetting));

@@ -35,6 +35,11 @@ using ComparedSettings = std::map<std::string, std::string>;
 ComparedSettings ComparedSettingsOf(const NodeOptions& options, const Manager& manager,
                                     const std::string& etcd_id = {});
 
+// Removes each folder whose id has changed, while a member of release 0.9 states the former id. Such a
+// member never reads the id again, so the folder may be its own, restored from a backup.
+void OmitRestoredFolders(ComparedSettings& settings, const Manager& manager,
+                         const MembershipView& view);
+
 // Removes the settings that release 0.9 must not get, and returns them.
 ComparedSettings TakeNewerSettings(ComparedSettings& settings);
 

@@ -469,7 +469,9 @@ ComparedSettings NodeParts::OwnSettings() const {
     return theirs.contains("etcd") && theirs.at("etcd") != id;
   };
   const bool hides_id = id.empty() || std::ranges::any_of(view->members, is_outdated);
-  return ComparedSettingsOf(options_, manager_, hides_id ? "" : id);
+  ComparedSettings settings = ComparedSettingsOf(options_, manager_, hides_id ? "" : id);
+  OmitRestoredFolders(settings, manager_, *view);
+  return settings;
 }
 
 absl::Status NodeParts::Ready() const {

@@ -12,10 +12,13 @@
 
 namespace grid::internal {
 
+// The folder has lost its id, and takes no new one.
+inline constexpr char kMissingFolderId[] = "missing";
+
 struct StateFolder {
-  std::string id =
-      {};  // empty: it never had one; "missing": it has lost its id, and takes no new one
+  std::string id = {};  // empty: it never had one
   bool ignores_case = false;
+  std::string first_id = {};  // the id when a store first opened the folder
 };
 
 // Notes the folder's id, and returns the context of the threads that wait for its disk. The last

@@ -70,6 +70,29 @@ TEST(StateFoldersTest, TheIdFollowsAnUnmountAndAMount) {
   });
 }
 
+TEST(StateFoldersTest, ANewIdIsOmittedOnlyBesideAnOlderMemberThatStatesTheFormerOne) {
+  InOwnProcess([](const std::string& folder) {
+    const auto store = *MakeFolderStateStore(folder);
+    const Manager manager(ManagerOptions{.local = "http://127.0.0.1:1"});
+    const std::string former = IdOf(folder);
+    const auto is_stated_beside = [&](const std::string& id, bool older) {
+      std::string text = internal::SettingsText({{folder, id}});
+      if (older) text.resize(text.rfind(')'));
+      const MembershipView view{
+          .members = {
+              {.name = "http://b:1", .attributes = {{internal::kSettingsAttribute, text}}}}};
+      internal::ComparedSettings settings = internal::ComparedSettingsOf({}, manager);
+      internal::OmitRestoredFolders(settings, manager, view);
+      return settings.contains(folder);
+    };
+    Require(is_stated_beside(former, true));
+    fs::remove(folder + "/!id");
+    Await([&] { return IdOf(folder) != former; });
+    Require(!is_stated_beside(former, true));
+    Require(is_stated_beside(former, false) && is_stated_beside("another", true));
+  });
+}
+
 TEST(StateFoldersTest, ARereadThatHangs_DelaysNoSaveAndNoExit) {
   InOwnProcess([](const std::string& folder) {
     auto store = *MakeFolderStateStore(folder);
