@@ -45,7 +45,7 @@ void DepartedPatterns::Check(TimePoint now) {
   std::function<void()> sweep;
   {
     const std::lock_guard lock(mutex_);
-    std::erase_if(departed_, [&holds_lease = holds_lease_](const auto& weak) {
+    std::erase_if(departed_, [holds_lease = holds_lease_](const auto& weak) {
       const auto pattern = weak.lock();
       if (pattern == nullptr || pattern->fate == PatternSubscription::Fate::kMoving) return true;
       if (pattern->fate == PatternSubscription::Fate::kUnsubscribed) return false;
