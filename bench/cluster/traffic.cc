@@ -121,15 +121,15 @@ void Traffic::StartActor(const std::string& traffic_class, ActorSystem& actors,
 }
 
 void Traffic::Print(std::ostream& out) const {
-  const auto error = [](std::string* text, const auto& entry) {
+  const auto field = [](std::string* text, const auto& entry) {
     absl::StrAppend(text, "\"", entry.first, "\": ", entry.second);
   };
   const auto traffic_class = [&](std::string* text, const auto& entry) {
     const Tally& tally = entry.second;
     absl::StrAppend(text, "\"", entry.first, "\": {\"begun\": ", tally.begun, ", \"completed\": [",
-                    absl::StrJoin(tally.completed, ","), "], \"arrived\": [",
-                    absl::StrJoin(tally.arrived, ","), "], \"repeated\": ", tally.repeated,
-                    ", \"errors\": {", absl::StrJoin(tally.errors, ", ", error), "}}");
+                    absl::StrJoin(tally.completed, ","), "], \"arrived\": {",
+                    absl::StrJoin(tally.arrived, ",", field), "}, \"repeated\": ", tally.repeated,
+                    ", \"errors\": {", absl::StrJoin(tally.errors, ", ", field), "}}");
   };
   out << "{" << absl::StrJoin(tallies_, ",\n", traffic_class) << "}";
 }
@@ -154,11 +154,9 @@ std::pair<Traffic::Message, Traffic::Done> Traffic::Begin(const std::string& tra
 
 void Traffic::Receive(const Message& message, const std::string& receiver) {
   Tally& tally = tallies_.at(message.traffic_class);
-  if (tally.receipts.emplace(message.number, receiver).second) {
-    tally.arrived.push_back(NowMicros() - message.sent_micros);
-  } else {
+  const int64_t latency = NowMicros() - message.sent_micros;
+  if (!tally.arrived.emplace(absl::StrCat(message.number, " ", receiver), latency).second)
     ++tally.repeated;
-  }
 }
 
 }  // namespace grid::bench

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "absl/container/flat_hash_set.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "grid/actor/actor_system.h"
 #include "grid/actor/kind.h"
@@ -56,12 +56,12 @@ class Traffic {
 
   struct Tally {
     int64_t begun = 0;
-    // Latencies in microseconds: of each operation that has succeeded, and of the first arrival of
-    // each message at each receiver.
-    std::vector<int64_t> completed, arrived;
+    // Latencies in microseconds: of each operation that has succeeded, and of each first arrival,
+    // by the message's number and its receiver.
+    std::vector<int64_t> completed;
+    absl::flat_hash_map<std::string, int64_t> arrived;
     int64_t repeated = 0;
-    std::map<std::string, int64_t> errors;                          // by status code
-    absl::flat_hash_set<std::pair<int64_t, std::string>> receipts;  // not printed
+    std::map<std::string, int64_t> errors;  // by status code
   };
 
   int64_t NowMicros() const;

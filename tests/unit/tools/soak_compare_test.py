@@ -27,8 +27,13 @@ def run(total=1000, failed=0, lost=0, repeated=0, slow=0, latency=10 * MS, heap=
     def latencies(count):
         return [latency] * (count - slow) + [10_000 * MS] * slow
 
-    return rule.Run(heap, {"flow": rule.Tally(total, total, latencies(total - failed), latencies(total - lost),
-                                              repeated, {})})
+    return rule.Run(heap, {"flow": rule.Tally(total, total, latencies(total - failed),
+                                              dict(enumerate(latencies(total - lost))), repeated, {})})
+
+
+def outage(kept, end):
+    """Message N is sent at N ms. Those in `kept` arrive at `end` ms, and the others are lost."""
+    return rule.Run(0, {"flow": rule.Tally(1000, 1000, [], {number: (end - number) * MS for number in kept}, 0, {})})
 
 
 def worse(tested, reference):
@@ -99,6 +104,12 @@ class RuleTest(unittest.TestCase):
     def test_a_late_success_is_no_worse_than_a_failure(self):
         self.assertEqual(worse(run(slow=300), run(failed=300, lost=300)), [])
 
+    def test_losing_other_messages_is_no_delay_but_delivering_the_same_ones_later_is(self):
+        reference = outage(range(300, 1000), end=1000)
+        self.assertEqual(worse(outage(range(700), end=1000), reference), [])
+        self.assertEqual(worse(outage(range(700), end=1300), reference), ["latency of arrival"])
+        self.assertEqual(worse(outage(range(300), end=1000), reference), ["lost messages"])
+
     def test_the_heap_may_be_half_as_large_again_plus_16_mib(self):
         self.assertEqual(worse(run(heap=166 << 20), run()), [])
         self.assertEqual(worse(run(heap=167 << 20), run()), ["peak heap"])
@@ -127,7 +138,8 @@ class CommandTest(unittest.TestCase):
             if successes is None:
                 raise main.Crash("the run ended with status -6")
             return json.dumps({"peak_heap": 1, "classes": {"flow0": {
-                "begun": 100, "completed": successes * [1], "arrived": successes * [1], "repeated": 0, "errors": {}}}})
+                "begun": 100, "completed": successes * [1], "arrived": dict.fromkeys(range(successes), 1),
+                "repeated": 0, "errors": {}}}})
 
         with mock.patch("main.execute", execute):
             status = main.main()

@@ -65,7 +65,7 @@ def run(program: pathlib.Path, plan: plans.Plan, number: int) -> rule.Run:
     receivers = {plans.STARTS: 0} | {flow.name: len(flow.receivers) for flow in plan.flows}
     return rule.Run(printed["peak_heap"], {
         name: rule.Tally(fields["begun"], fields["begun"] * receivers[name], sorted(fields["completed"]),
-                         sorted(fields["arrived"]), fields["repeated"], fields["errors"])
+                         fields["arrived"], fields["repeated"], fields["errors"])
         for name, fields in printed["classes"].items()})
 
 

@@ -18,12 +18,12 @@ HEAP_FACTOR, HEAP_SLACK_BYTES = 1.5, 16 << 20
 
 @dataclasses.dataclass(frozen=True)
 class Tally:
-    """The result of one class of traffic. Latencies are sorted, and in microseconds."""
+    """The result of one class of traffic. Latencies are in microseconds."""
 
     begun: int
     expected: int  # arrivals: one for each message and receiver
-    completed: list[int]  # the latency of each operation that has succeeded
-    arrived: list[int]  # the latency of each first arrival
+    completed: list[int]  # the latency of each operation that has succeeded, sorted
+    arrived: dict[str, int]  # the latency of each first arrival, by message and receiver
     repeated: int
     errors: dict[str, int]  # by status code
 
@@ -76,8 +76,11 @@ def compare_class(tested: list[Tally], reference: list[Tally]) -> Iterator[tuple
     yield "repeated messages", more(ours, theirs, expected)
     yield "latency of completion", slower([tally.completed for tally in tested],
                                           [tally.completed for tally in reference], begun)
-    yield "latency of arrival", slower([tally.arrived for tally in tested],
-                                       [tally.arrived for tally in reference], expected)
+    # Compare only messages that arrived in every run. After an outage the latency depends on when a message was sent,
+    # so a library that loses other messages would look slower.
+    common = set.intersection(*(set(tally.arrived) for tally in tested + reference))
+    latencies = [[sorted(tally.arrived[key] for key in common) for tally in side] for side in sides]
+    yield "latency of arrival", slower(latencies[0], latencies[1], expected)
 
 
 def findings(tested: list[Run], reference: list[Run]) -> list[Finding]:
