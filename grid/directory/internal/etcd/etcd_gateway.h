@@ -78,10 +78,10 @@ class EtcdGateway {
   // A watch has, or has not, got its first response, just after etcd has served a range.
   void OnWatchStart(bool duplex, bool started);
 
-  // Whether a list has needed more than one attempt's time in pages. Later ones then begin with pages,
-  // because each timeout moves all watches to another endpoint.
-  bool has_long_lists() const { return has_long_lists_; }
-  void OnLongList() { has_long_lists_ = true; }
+  // Whether a list has lately needed more than one attempt's time in pages. Others then begin with
+  // pages, because each timeout moves all watches to another endpoint, where they list again.
+  bool has_long_lists() const { return Now() < long_lists_until_; }
+  void OnLongList() { long_lists_until_ = Now() + std::chrono::minutes(1); }
 
   // Logs `line` followed by the message of `cause`, at most once an hour for each line.
   void Warn(const char* line, const absl::Status& cause = absl::OkStatus());
@@ -144,7 +144,8 @@ class EtcdGateway {
   const std::unique_ptr<HttpClient> http_;
   const std::shared_ptr<LogSink> log_;
   LogLimit warnings_{std::chrono::hours(1), 8};
-  bool behind_proxy_ = false, has_long_lists_ = false;
+  bool behind_proxy_ = false;
+  TimePoint long_lists_until_ = TimePoint::min();
   int failed_watches_ = 0;  // in a row, of the present form
   RequestTurns turns_{*clock_, options_.max_requests};
   size_t endpoint_ = 0;

@@ -75,7 +75,8 @@ class EtcdSubscription final : public Subscription {
     if (seen_ == 0) seen_ = etcd::Revision(page);
     if (gateway_->Now() - began_ > 2 * attempt_) gateway_->OnLongList();
     const json::array& pairs = JsonArray(page, "kvs");
-    listed_bytes_ += json::serialize(pairs).size();
+    // The gateway limits a single response itself.
+    if (keys != kAllKeys) listed_bytes_ += json::serialize(pairs).size();
     if (const size_t most = gateway_->options().max_answer_bytes; listed_bytes_ > most) {
       gateway_->CountTooLarge();
       return sink_.OnEnd(absl::ResourceExhaustedError(

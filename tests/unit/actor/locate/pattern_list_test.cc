@@ -159,6 +159,20 @@ TEST_F(PatternListTest, ListThatArrivesInTimeCostsOneRoundTrip) {
   EXPECT_EQ(event.value().value().entries.size(), kPatterns);
 }
 
+TEST_F(PatternListTest, ListCostsOneRoundTripAgainAfterASlowSpell) {
+  UseEtcd();
+  EXPECT_EQ(Publish().value(), kPatterns / 100);
+  etcd_->bytes_per_ms = 100'000;
+  RunFor(seconds(70));
+  etcd_->latency = milliseconds(1'200);
+  Watcher watcher = At("self").Watch(Selector::Under(*Path::Parse("grid-patterns/r"))).value();
+  testing::Probe<absl::StatusOr<WatchEvent>> event("Next");
+  watcher.Next(event.Handler());
+  RunFor(seconds(2));
+  ASSERT_TRUE(event.done());
+  EXPECT_GT(event.value().value().entries.size(), 100u);
+}
+
 TEST_F(PatternListTest, LongListArrivesAtOneRevisionInPagesThatDoNotTimeOut) {
   UseEtcd();
   EXPECT_EQ(Publish().value(), kPatterns / 100);
