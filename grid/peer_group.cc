@@ -1,7 +1,6 @@
 #include "grid/peer_group.h"
 
 #include <algorithm>
-#include <atomic>
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <deque>
 #include <mutex>
@@ -95,19 +94,17 @@ class GroupStream final : public StreamObserver {
       : set_(set), to_(std::move(to)), handler_(handler) {}
 
   void OnFirstMessage() override {
-    has_message_ = true;
-    if (const auto set = set_.lock()) set->OnStreamMessage(to_, handler_);
+    if (const auto set = set_.lock()) set->OnStreamMessage(to_);
   }
   void OnEnded(const absl::Status& status, bool drains) override {
     if (const auto set = set_.lock())
-      set->OnStreamEnded(to_, handler_, drains ? absl::CancelledError() : status, has_message_);
+      set->OnStreamEnded(to_, handler_, drains ? absl::CancelledError() : status);
   }
 
  private:
   const std::weak_ptr<internal::PeerSet> set_;
   const ChosenPeer to_;
   const HandlerId handler_;
-  std::atomic<bool> has_message_{false};
 };
 
 // Waits for all peers at once, until enough of them take calls or too many have failed. A draining peer
@@ -257,7 +254,7 @@ absl::StatusOr<Stream> AnyPeer::OpenStream(HandlerId handler, BytesView initial,
     } else {
       refusal = stream.status();
     }
-    to_.set->OnStreamEnded(to, handler, absl::CancelledError(), /*had_message=*/false);
+    to_.set->OnStreamEnded(to, handler, absl::CancelledError());
   }
   if (absent.empty()) return refusal;
   const std::shared_ptr<internal::Peer> first = absent.front();

@@ -57,15 +57,20 @@ double OthersFailureRate(const GroupSubroute& subroute, const GroupEndpoint& end
   return lowest;
 }
 
-// Whether the stream that has just timed out shows a hung peer: the last stream at another peer has come
-// further, and none at this peer has done so meanwhile. Watches and long polls time out at every peer.
+// Whether a stream that times out shows a hung peer. Watches and long polls time out at every peer, even
+// if a few succeed. So none may have succeeded here meanwhile. Another peer that could have got the
+// stream must have served all of them meanwhile, and have far fewer open.
 bool ShowsHungPeer(const ChosenPeer& to, HandlerId handler) {
-  const StreamProgress own = to.endpoint->progress.at(handler.value());
-  if ((own.last == StreamProgress::kNothing ? own.message_at : own.success_at) >= to.stream_turn)
-    return false;
-  return std::ranges::any_of(to.subroute->endpoints, [&](const auto& other) {
-    const auto found = other->progress.find(handler.value());
-    return found != other->progress.end() && found->second.last > own.last;
+  const StreamHistory& own = to.endpoint->streams.at(handler.value());
+  if (to.stream_turn == 0 || own.success_at >= to.stream_turn) return false;
+  const auto& among = to.stream_view.empty() ? to.subroute->endpoints : to.stream_view;
+  return std::ranges::any_of(among, [&](const auto& endpoint) {
+    const auto found = endpoint->streams.find(handler.value());
+    if (endpoint == to.endpoint || found == endpoint->streams.end()) return false;
+    const StreamHistory& other = found->second;
+    // Ignore the counts for a probe, because it is the only stream at its peer.
+    return other.unserved_at < std::min(other.success_at, to.stream_turn) &&
+           (2 * other.open < own.open || to.stream_probe != 0);
   });
 }
 
@@ -294,12 +299,15 @@ std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
     const auto open = member.open_streams.find(handler.value());
     return member.outstanding + (open != member.open_streams.end() ? open->second : 0);
   };
-  // Keep a peer that is down or refuses streams to its own turn, because its load is always low.
+  // Keep a peer that is down, or whose streams end early, to its own turn, because its load is always low.
+  const auto serves = [&](GroupEndpoint& endpoint) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    const auto found = endpoint.streams.find(handler.value());
+    return (found == endpoint.streams.end() || found->second.last_ok) &&
+           PeerOf(*endpoint.member)->TakesCalls();
+  };
   const auto* least = usable.front();
   for (const auto* one : usable) {
-    if (load(one) < load(least) && !(*one)->refusing.contains(handler.value()) &&
-        PeerOf(*(*one)->member)->TakesCalls())
-      least = one;
+    if (load(one) < load(least) && serves(**one)) least = one;
   }
   return *least;
 }
@@ -307,8 +315,9 @@ std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
 void PeerSet::BeginStream(ChosenPeer& to, HandlerId handler, bool may_probe) {
   GroupEndpoint& endpoint = *to.endpoint;
   ++to.member().open_streams[handler.value()];
+  const StreamHistory first = {.unserved_at = to.subroute->turn - 1};
+  ++endpoint.streams.try_emplace(handler.value(), first).first->second.open;
   to.period = endpoint.stream_health.period();
-  to.stream_turn = to.subroute->turn;
   const TimePoint now = core_->context().clock->Now();
   if (!may_probe || !endpoint.stream_health.ProbeIsDue({now, to.subroute->turn})) return;
   endpoint.stream_health.OnProbeStarted();
@@ -361,6 +370,10 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
   // A stream takes its usual peer's turn wherever it goes, so that the calls on a view don't go there instead.
   if (tried.empty()) (usual != nullptr ? usual : endpoint)->last_turn = subroute->turn;
   ChosenPeer chosen = Choose(subroute, std::move(endpoint));
+  if (by_streams) {
+    chosen.stream_turn = subroute->turn;
+    chosen.stream_view = std::move(in_view);
+  }
   if (stream != nullptr) BeginStream(chosen, *stream, /*may_probe=*/by_streams && tried.empty());
   chosen.probe = stream == nullptr && chosen.endpoint->health.avoided() && !chosen.endpoint->left;
   if (chosen.probe) chosen.endpoint->health.OnProbeStarted();
@@ -369,32 +382,29 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
 
 // --- Learning ---
 
-void PeerSet::OnStreamMessage(const ChosenPeer& to, HandlerId handler) {
+void PeerSet::OnStreamMessage(const ChosenPeer& to) {
+  if (to.stream_probe == 0) return;
   std::lock_guard lock(mutex_);
-  to.endpoint->progress[handler.value()].message_at = to.subroute->turn;
-  if (to.stream_probe == 0 || to.stream_probe != to.endpoint->stream_probe) return;
+  if (to.stream_probe != to.endpoint->stream_probe) return;
   EndStreamProbe(*to.endpoint);
   LearnFromStream(*to.subroute, *to.endpoint, /*failed=*/false);
 }
 
-void PeerSet::OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome,
-                            bool had_message) {
+void PeerSet::OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome) {
   const bool responded = outcome.ok() || DeliveryOf(outcome) == Delivery::kExecuted;
   const bool failed = !outcome.ok() && IsPeerFailure(outcome);
-  // A cancellation, a drain or a lost connection says nothing about the subroute.
-  bool counts = failed ? to.peer->TakesCalls() && !to.peer->drains() : responded;
+  const bool present = to.peer->TakesCalls() && !to.peer->drains();
+  const bool timed_out = absl::IsDeadlineExceeded(outcome);
   std::lock_guard lock(mutex_);
-  StreamProgress& progress = to.endpoint->progress[handler.value()];
-  progress.last = had_message ? StreamProgress::kMessage : StreamProgress::kNothing;
-  if (outcome.ok()) progress = {StreamProgress::kSuccess, to.subroute->turn, to.subroute->turn};
-  if (absl::IsDeadlineExceeded(outcome)) counts = counts && ShowsHungPeer(to, handler);
+  StreamHistory& history = to.endpoint->streams.at(handler.value());
+  history.last_ok = outcome.ok();
+  if (outcome.ok()) history.success_at = to.subroute->turn;
+  if (timed_out || !present) history.unserved_at = to.subroute->turn;
+  // A cancellation, a drain or a lost connection says nothing about the subroute.
+  const bool counts = (failed ? present : responded) && (!timed_out || ShowsHungPeer(to, handler));
+  --history.open;
   const auto open = to.member().open_streams.find(handler.value());
   if (--open->second == 0) to.member().open_streams.erase(open);
-  if (outcome.ok()) {
-    to.endpoint->refusing.erase(handler.value());
-  } else if (failed ? counts : !absl::IsCancelled(outcome)) {
-    to.endpoint->refusing.insert(handler.value());
-  }
   if (to.period != to.endpoint->stream_health.period()) return;
   if (to.stream_probe == to.endpoint->stream_probe) EndStreamProbe(*to.endpoint);
   if (counts) LearnFromStream(*to.subroute, *to.endpoint, failed);

@@ -23,7 +23,6 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
-#include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
 #include "grid/base/retry_budget.h"
@@ -68,12 +67,13 @@ struct PeerSilence {
   Duration overtaken_in{0};  // the duration of the latest hedge that has won
 };
 
-// How far the streams of one handler have come at one peer. Times are turns of the subroute.
-struct StreamProgress {
-  enum Stage : uint8_t { kNothing, kMessage, kSuccess };
-
-  Stage last = kNothing;                    // of the last stream that has ended
-  uint64_t message_at = 0, success_at = 0;  // the latest; a success counts as a message too
+// The streams of one handler at one endpoint. Times are turns of the subroute.
+struct StreamHistory {
+  uint32_t open = 0;
+  bool last_ok = true;      // of those that have ended
+  uint64_t success_at = 0;  // the latest; 0: none
+  // The latest turn at which one timed out, or at which the peer was absent.
+  uint64_t unserved_at = 0;
 };
 
 // A member on one subroute, as a Rotation needs it. Guarded by the mutex of the set.
@@ -92,9 +92,8 @@ struct GroupEndpoint {
   PeerHealth health, stream_health;
   uint64_t stream_probe = 0;  // the turn of the stream that probes it; 0: none
   TimePoint stream_probe_began;
-  absl::flat_hash_set<uint16_t> refusing;  // the handlers whose last stream ended with an error
-  absl::flat_hash_map<uint16_t, StreamProgress> progress;  // by handler
-  PeerSilence silence;                                     // of all handlers together
+  absl::flat_hash_map<uint16_t, StreamHistory> streams;  // by handler
+  PeerSilence silence;                                   // of all handlers together
   // For each handler that has lost to a hedge here. Reads from a disk may hang while its page cache
   // still accepts writes, so only a response of the same handler ends this silence.
   std::map<HandlerId, PeerSilence> handler_silence;
@@ -123,7 +122,9 @@ struct ChosenPeer {
   uint32_t period = 0;  // of its health
   bool probe = false;
   uint64_t stream_probe = 0;  // as in GroupEndpoint
-  uint64_t stream_turn = 0;   // of the subroute, when the stream began
+  // Of the subroute, when the stream began. 0 if Hash or LocalFirst has chosen the peer.
+  uint64_t stream_turn = 0;
+  Rotation<GroupEndpoint>::Endpoints stream_view = {};  // empty: all peers
 };
 
 enum class HedgeGrant { kNone, kRefused, kGranted };
@@ -161,10 +162,9 @@ class PeerSet {
   // `overtaken_in`: a hedge was quicker, and took this long.
   void Report(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome, TimePoint begun,
               Duration timeout, std::optional<Duration> overtaken_in = std::nullopt);
-  void OnStreamMessage(const ChosenPeer& to, HandlerId handler);
+  void OnStreamMessage(const ChosenPeer& to);
   // kCancelled if the outcome is not known.
-  void OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome,
-                     bool had_message);
+  void OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome);
 
   // Counts a call that may be hedged, and returns after how long; nothing with a single peer.
   std::optional<HedgeDelay::Choice> ChooseHedgeDelay(HandlerId handler, double percentile,

@@ -188,6 +188,60 @@ TEST_F(GroupStreamsTest, WatchesThatTimeOutAtEveryPeerStaySpread) {
   }
 }
 
+TEST_F(GroupStreamsTest, WatchesStaySpreadIfOthersSucceedAtOnePeer) {
+  for (const Duration apart : {milliseconds(1), milliseconds(900)}) {
+    for (int busy = 0; busy < 3; ++busy) {
+      group_ = PeerGroup::Of(cluster().manager(0), {Name(0), Name(1), Name(2)}).value();
+      const AnyPeer one = group_->View({Name(busy)})->Any();
+      for (int round = 0; round < 3; ++round) {
+        const TimePoint together = cluster().Now() + seconds(30);
+        for (int i = 0; i < 30; ++i) {
+          replicas_.fill({.keeps = true});
+          const TimePoint end = apart > milliseconds(1) ? cluster().Now() + seconds(9) : together;
+          Streams(group_->Any(), 1, apart, kWatch, {.deadline = end});
+          replicas_ = {};
+          Streams(one, 3, milliseconds(10), kWatch);
+        }
+        cluster().RunFor(seconds(31));
+      }
+      EXPECT_EQ(group_->Stats().skipped, 0u) << busy;
+    }
+  }
+}
+
+TEST_F(GroupStreamsTest, QuietWatchesThatAreBoundToAPeerAreNoFailures) {
+  std::string key;
+  while (group_->Owners(key, 1)[0] != Name(0)) key += 'k';
+  Streams(group_->Any(), 3, milliseconds(10), kWatch);
+  replicas_[0].keeps = true;
+  for (const AnyPeer& to : {group_->Any(Routing::Hash(key)), group_->Any(Routing::LocalFirst()),
+                            group_->View({Name(0)})->Any()}) {
+    ASSERT_EQ(Streams(to, 10, milliseconds(10), kWatch, {.timeout = seconds(1)})[0], 10);
+    cluster().RunFor(seconds(2));
+    EXPECT_EQ(group_->Stats().skipped, 0u);
+  }
+}
+
+TEST_F(GroupStreamsTest, SuccessAtAPeerThatWasAbsentIsNoEvidenceAgainstWatches) {
+  for (const bool restarts : {false, true}) {
+    group_ = PeerGroup::Of(cluster().manager(0), {Name(0), Name(1)}).value();
+    const auto add = [&] { ASSERT_TRUE(group_->SetPeers({Name(0), Name(1), Name(2)}).ok()); };
+    if (restarts) {
+      add();
+      cluster().Kill(2);
+      cluster().RunFor(milliseconds(10));
+    }
+    replicas_ = {Replica{.keeps = true}, Replica{.keeps = true}, Replica{}};
+    Streams(group_->Any(), 30, milliseconds(10), kWatch, {.timeout = seconds(30)});
+    ASSERT_TRUE(!restarts || cluster().Start(2).ok());
+    add();
+    cluster().RunFor(seconds(15));
+    ASSERT_EQ(Streams(group_->View({Name(2)})->Any(), 30, milliseconds(10), kWatch)[2], 30);
+    cluster().RunFor(seconds(20));
+    EXPECT_EQ(group_->Stats().skipped, 0u) << restarts;
+  }
+}
+
 TEST_F(GroupStreamsTest, AvoidAPeerThatHangsBeforeOrAfterItsFirstMessage) {
   for (const bool sends : {false, true}) {
     group_ = PeerGroup::Of(cluster().manager(0), {Name(0), Name(1), Name(2)}).value();
@@ -219,6 +273,26 @@ TEST_F(GroupStreamsTest, LeastOutstandingGivesARefusingPeerOnlyItsShare) {
     EXPECT_LE(Streams(least, 30)[1], 11);
     replicas_[1].streams_end = absl::OkStatus();
     EXPECT_GE(Streams(least, 30)[1], 28);
+  }
+}
+
+TEST_F(GroupStreamsTest, LeastOutstandingGivesAHungPeerOnlyItsShare) {
+  for (const bool sends : {false, true}) {
+    for (const bool cancels : {false, true}) {
+      group_ = PeerGroup::Of(cluster().manager(0), {Name(0), Name(1), Name(2)}).value();
+      replicas_.fill({.keeps = true, .sends = true});
+      replicas_[1] = {.streams_end = absl::DeadlineExceededError("the database hangs"),
+                      .keeps = cancels,
+                      .sends = sends};
+      int at_hung = 0;
+      for (int i = 0; i < 30; ++i) {
+        if (Streams(group_->Any(Routing::LeastOutstanding()), 1)[1] == 0) continue;
+        ++at_hung;
+        open_.pop_back();
+        cluster().RunFor(milliseconds(10));
+      }
+      EXPECT_LE(at_hung, 11) << "sends " << sends << ", cancels " << cancels;
+    }
   }
 }
 
