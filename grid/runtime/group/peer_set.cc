@@ -66,7 +66,7 @@ bool ShowsHungPeer(const ChosenPeer& to, HandlerId handler) {
   const auto& among = to.stream_view.empty() ? to.subroute->endpoints : to.stream_view;
   return std::ranges::any_of(among, [&](const auto& endpoint) {
     const auto found = endpoint->streams.find(handler.value());
-    if (endpoint == to.endpoint || found == endpoint->streams.end()) return false;
+    if (endpoint == to.endpoint || endpoint->left || found == endpoint->streams.end()) return false;
     const StreamHistory& other = found->second;
     // Ignore the counts for a probe, because it is the only stream at its peer.
     return other.unserved_at < std::min(other.success_at, to.stream_turn) &&
@@ -399,7 +399,7 @@ void PeerSet::OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl:
   StreamHistory& history = to.endpoint->streams.at(handler.value());
   history.last_ok = outcome.ok();
   if (outcome.ok()) history.success_at = to.subroute->turn;
-  if (timed_out || !present) history.unserved_at = to.subroute->turn;
+  if (!outcome.ok() || !present) history.unserved_at = to.subroute->turn;
   // A cancellation, a drain or a lost connection says nothing about the subroute.
   const bool counts = (failed ? present : responded) && (!timed_out || ShowsHungPeer(to, handler));
   --history.open;

@@ -72,7 +72,7 @@ struct StreamHistory {
   uint32_t open = 0;
   bool last_ok = true;      // of those that have ended
   uint64_t success_at = 0;  // the latest; 0: none
-  // The latest turn at which one timed out, or at which the peer was absent.
+  // The latest turn at which one ended without success, or at which the peer was absent.
   uint64_t unserved_at = 0;
 };
 

@@ -242,6 +242,29 @@ TEST_F(GroupStreamsTest, SuccessAtAPeerThatWasAbsentIsNoEvidenceAgainstWatches) 
   }
 }
 
+TEST_F(GroupStreamsTest, WatchesStaySpreadBesideAPeerThatRefusesThem) {
+  for (const absl::Status& refusal :
+       {absl::NotFoundError("new disk"), absl::PermissionDeniedError("old rules")}) {
+    group_ = PeerGroup::Of(cluster().manager(0), {Name(0), Name(1), Name(2)}).value();
+    replicas_ = {};
+    Streams(group_->Any(), 30, milliseconds(10), kWatch);
+    replicas_ = {Replica{.keeps = true}, Replica{.streams_end = refusal}, Replica{.keeps = true}};
+    const OpenOptions poll = {.timeout = milliseconds(500)};
+    EXPECT_THAT(Streams(group_->Any(), 90, milliseconds(100), kWatch, poll), Each(30)) << refusal;
+  }
+}
+
+TEST_F(GroupStreamsTest, SuccessAtAPeerThatCallsAvoidIsNoEvidenceAgainstWatches) {
+  Streams(group_->Any(), 30, milliseconds(10), kWatch);
+  replicas_.fill({.keeps = true});
+  replicas_[1].calls_end = absl::DataLossError("bad sector");
+  Calls(group_->Any(), 30);
+  ASSERT_EQ(group_->Stats().skipped, 1u);
+  ASSERT_EQ(Streams(group_->Any(), 20, milliseconds(5), kWatch, {.timeout = milliseconds(30)})[1],
+            0);
+  EXPECT_EQ(group_->Stats().skipped, 1u);
+}
+
 TEST_F(GroupStreamsTest, AvoidAPeerThatHangsBeforeOrAfterItsFirstMessage) {
   for (const bool sends : {false, true}) {
     group_ = PeerGroup::Of(cluster().manager(0), {Name(0), Name(1), Name(2)}).value();
