@@ -90,7 +90,7 @@ TEST_P(DirectoryContract, SlowReader_GetsACoalescedSnapshot_NeverAnUnboundedQueu
   EXPECT_TRUE(Release(held[3]).ok());
   EXPECT_EQ(NextText(watcher), "removed r/k/3");
   watcher.Close();
-  world().RunFor(milliseconds(1));
+  ASSERT_TRUE(world().RunUntil([&] { return At(0).Stats().coalesced > 0; }, seconds(5)));
   EXPECT_EQ(At(0).Stats().coalesced, 1u);
 }
 
