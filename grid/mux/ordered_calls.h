@@ -22,7 +22,7 @@ namespace grid {
 class OrderedCalls {
  public:
   enum class Outcome : uint8_t { kSucceeded, kFailed, kAbandoned };
-  // Beyond this number of lines, an abandoned call counts for good.
+  // Bounds the memory. An abandoned call of a further line counts until the session ends.
   static constexpr size_t kMaxLines = 65'536;
 
   // Never 0.

@@ -297,7 +297,8 @@ class Session {
   // The program has read `messages` messages, `bytes` of payload together. Gives the peer credit
   // for others, sooner or later.
   void Consumed(StreamMux* mux, uint32_t messages, size_t bytes, TimePoint now);
-  // How much the program may read after `read`, until Consumed has credit to send.
+  // How much more the program may read before a call of Consumed would send credit. `read` is the
+  // amount that it has already read, and that has not been passed to Consumed yet.
   Credits UntilGrant(const StreamMux& mux, Credits read) const {
     return config_.extensions.credits != 0 ? mux.receive.UntilGrant(read) : Credits();
   }

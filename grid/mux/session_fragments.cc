@@ -203,7 +203,8 @@ void Session::AwaitMore(Reassembly::Partial* partial) {
   switch (partial->op) {
     case Op::kRequest:
     case Op::kConnectMux: {
-      // Without a deadline it may take as long as it goes on. Our own fragments always go on.
+      // Drop the request at its deadline, or if no fragment arrives for the default timeout. The
+      // second limit does not apply to the own node, which can't vanish in the middle of a request.
       const TimePoint silent =
           config_.is_both_ends() ? TimePoint::max() : now_ + config_.default_timeout;
       const TimePoint until = std::min(partial->deadline, silent);
