@@ -225,9 +225,17 @@ if(GRID_TEST_INSTALL)
       nice "${CMAKE_CURRENT_SOURCE_DIR}/consumer/packages" "${PROJECT_BINARY_DIR}"
       "${CMAKE_CURRENT_BINARY_DIR}/packages" "${CMAKE_CXX_COMPILER}"
   )
-  set_tests_properties(
-    install_test subproject_test package_test PROPERTIES LABELS install TIMEOUT 2400
+  add_test(
+    NAME getting_started_test
+    COMMAND
+      nice "${Python3_EXECUTABLE}" "${CMAKE_CURRENT_SOURCE_DIR}/consumer/getting_started.py"
+      "${PROJECT_BINARY_DIR}" "${CMAKE_CURRENT_BINARY_DIR}/getting_started"
   )
+  set_tests_properties(
+    install_test subproject_test package_test getting_started_test PROPERTIES LABELS install TIMEOUT 2400
+  )
+  # The page's programs listen on the port of that example.
+  set_tests_properties(getting_started_test PROPERTIES RESOURCE_LOCK example_hello)
   # First: it compiles, while others wait.
   set_tests_properties(install_test PROPERTIES COST 1000)
   # It runs that example, too, which has fixed ports.

@@ -39,7 +39,7 @@ if(GRID_BUILD_TESTS)
 
   # Each example is a program that runs to its end by itself; running it is its test.
   grid_glob(example_sources examples/*.cc)
-  list(FILTER example_sources EXCLUDE REGEX "/(blob_store|block_device|http|minio_locks|plugin)/")
+  list(FILTER example_sources EXCLUDE REGEX "/(blob_store|block_device|getting_started|http|minio_locks|plugin)/")
   if(NOT TARGET grid::protoc-gen-grid)
     list(FILTER example_sources EXCLUDE REGEX "/service\\.cc$")
   endif()
@@ -62,6 +62,11 @@ if(GRID_BUILD_TESTS)
     )
   endforeach()
 
+  # For tools/dev/tidy. Their test builds them against an installation.
+  foreach(name server client)
+    grid_program(example_greet_${name} SOURCES examples/getting_started/${name}.cc LINK grid_rpc)
+    set_target_properties(example_greet_${name} PROPERTIES EXCLUDE_FROM_ALL ON)
+  endforeach()
   # The server of the tutorial; tests/live runs it.
   grid_program(example_blob_store SOURCES examples/blob_store/blob_store.cc LINK grid_admin grid_http)
   grid_test_code(example_blob_store example)

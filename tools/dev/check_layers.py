@@ -97,6 +97,8 @@ def check_direct(rules, files):
         for line, quote, name in includes:
             if name in files:
                 target = rules.layer_of(name)
+            elif path.startswith("tools/examples/") and f"{path.rpartition('/')[0]}/{name}" in files:
+                continue  # users copy an example's files into one folder
             elif quote == '"' and not name.startswith("absl/"):
                 yield f'{path}:{line}: "{name}" names no file from the top of the project'
                 continue

@@ -74,6 +74,13 @@ class Layers(CheckTest):
         self.write("grid/a.cc", '#include "a.h"\n')
         self.assert_refuses(self.SCRIPT, 'grid/a.cc:1: "a.h" names no file')
 
+    def test_example_may_include_only_an_existing_file_beside_it(self):
+        self.write("tools/dev/layers.txt", LAYERS.replace("tests/**", "tools/**"))
+        self.write("grid/open.h", "")
+        self.write("tools/examples/one/a.h", "")
+        self.write("tools/examples/one/a.cc", '#include "a.h"\n#include "b.h"\n')
+        self.assert_refuses(self.SCRIPT, 'one/a.cc:2: "b.h" names no file', " 1 breaches")
+
     def test_closed_header_may_not_reach_a_lib_through_others(self):
         self.write("grid/inner/b.h", "#include <boost/asio/post.hpp>\n")
         self.write("grid/a.h", '#include "grid/inner/b.h"\n')
