@@ -112,3 +112,7 @@ elseif(GRID_BUILD_TESTS)
   add_subdirectory(bench/cluster EXCLUDE_FROM_ALL)
   add_subdirectory(bench/network EXCLUDE_FROM_ALL)
 endif()
+# Keep this folder last: it orders the tests of all others.
+if(GRID_BUILD_TESTS)
+  add_subdirectory(tests/schedule)
+endif()

@@ -181,10 +181,11 @@ function(grid_sample_seeds test seeds)
   endif()
 endfunction()
 
-# grid_live_test(<test> <target>): a test in real time, which mostly waits. Such tests start first. At most
-# two for each core run at once, so that they keep their leases and timeouts.
-function(grid_live_test test target)
-  add_test(NAME ${test} COMMAND ${target})
+# grid_live_test(<test> <target>...): marks a test that runs in real time and mostly waits. tools/test starts it
+# once these targets are built, while the other tests compile. At most two for each core run at once, so that they
+# keep their leases and timeouts.
+function(grid_live_test test)
+  set_property(GLOBAL APPEND PROPERTY grid_live_programs ${ARGN})
   set_property(GLOBAL APPEND PROPERTY grid_live_tests ${test})
   get_property(tests GLOBAL PROPERTY grid_live_tests)
   list(LENGTH tests count)
@@ -234,6 +235,7 @@ function(grid_gtest name)
       set(test ${name}_${number}_of_${arg_SHARDS})
     endif()
     if("live" IN_LIST arg_LABELS)
+      add_test(NAME ${test} COMMAND ${name})
       grid_live_test(${test} ${name})
     else()
       grid_computing_test(${test} ${name})
