@@ -65,6 +65,7 @@ if(GRID_BUILD_TESTS)
   # For tools/dev/tidy. Their test builds them against an installation.
   foreach(name server client)
     grid_program(example_greet_${name} SOURCES examples/getting_started/${name}.cc LINK grid_rpc)
+    target_include_directories(example_greet_${name} PRIVATE examples/getting_started)
     set_target_properties(example_greet_${name} PROPERTIES EXCLUDE_FROM_ALL ON)
   endforeach()
   # The server of the tutorial; tests/live runs it.
