@@ -36,6 +36,8 @@ constexpr size_t kBulkPerEvent = size_t{64} << 10;
 
 // Completions of one event that may lead to others; then it is the turn of other events.
 constexpr size_t kReadyPerEvent = 256;
+// A message of this size counts for bulk_input_at. A busy link merges smaller ones.
+constexpr size_t kBulkInputBytes = 1024;
 
 CloseCode CodeFor(SessionEnd end) {
   switch (end) {
@@ -194,6 +196,7 @@ void Link::OnMessage(BytesView message) {
     if (!alone_) internal::Prefetch(this, sizeof(Link));
   }
   BeginEvent();
+  if (message.size() >= kBulkInputBytes) bulk_input_at_.store(now_, std::memory_order_relaxed);
   session_.OnMessage(message, now_);
   if (in_event_ && alone_ && session_.ShouldAnswer()) Flush();
 }
@@ -208,12 +211,13 @@ void Link::OnPlacedMessage(BytesView head, BytesView tail) {
   if (down_) return;
   if (!in_event_) alone_ = loop_.TakeTurn(this);
   BeginEvent();
+  bulk_input_at_.store(now_, std::memory_order_relaxed);
   session_.OnSplitMessage(head, tail, now_);
 }
 
 void Link::OnReadEnd() {
   if (in_event_) return EndEvent(/*last=*/true);
-  received_at_ = Now();
+  bulk_input_at_.store(Now(), std::memory_order_relaxed);  // the bytes have completed no message
 }
 
 void Link::OnWritten() {
@@ -449,7 +453,7 @@ void Link::OnSessionTimer() {
   timer_at_ = TimePoint::max();
   if (down_) return;
   Event event(*this);
-  session_.OnBytesReceived(received_at_);
+  session_.OnBytesReceived(bulk_input_at());
   session_.OnTimer(Now());
 }
 

@@ -90,6 +90,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   void AwaitDrained();
   // Any thread. Whether a write has made no progress for so long that groups should avoid the peer.
   bool stalled() const { return stalled_; }
+  // Any thread. When a large message, or a part of one, has last arrived. Other input may wait behind it.
+  TimePoint bulk_input_at() const { return bulk_input_at_.load(std::memory_order_relaxed); }
   // Any thread. Which new calls the peer refuses.
   DrainScope peer_drain() const { return peer_drain_; }
   // Any thread. Whether the peer's drain has begun during this connection, and has asked us to stay.
@@ -295,7 +297,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   std::atomic<bool> stalled_{false};
   std::atomic<DrainScope> peer_drain_{config_.peer_drain};
   std::atomic<bool> asked_to_stay_{false};
-  TimePoint received_at_;  // the last bytes that did not complete a message
+  std::atomic<TimePoint> bulk_input_at_{};
 };
 
 }  // namespace grid

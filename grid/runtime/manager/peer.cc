@@ -524,6 +524,11 @@ bool Peer::IsStalled() const {
   return links_.own() != nullptr && links_.own()->stalled();
 }
 
+TimePoint Peer::LastBulkInput() const {
+  std::lock_guard lock(mutex_);
+  return links_.own() != nullptr ? links_.own()->bulk_input_at() : TimePoint();
+}
+
 absl::Status Peer::dial_error() const {
   if (Inherited()) return InheritedError();
   std::lock_guard lock(mutex_);

@@ -245,6 +245,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   absl::Status CheckTried();
   // Whether writes to the connection have made no progress for a while.
   bool IsStalled() const;
+  // Link::bulk_input_at of the connection, or the clock's epoch without one.
+  TimePoint LastBulkInput() const;
   // Whether this side dials, and no node has responded yet. A second dialer would fare no better.
   bool awaits_node() const { return awaits_node_; }
   ConnectionStats Stats() const;
@@ -378,8 +380,6 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
                          StreamEnd& end, Waiter::Ready ready);
   // Withdraws the waiter `number` once the stream has opened or ended.
   void WithdrawAfterWait(StreamEnd& end, uint64_t number);
-  // Whether this side is going to dial while there is no connection.
-  bool WillDial() const;
   // Whether there has been neither a connection nor a failed dial.
   bool IsUntried() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     return state_ != ConnectionState::kConnected && last_error_.empty() &&

@@ -275,7 +275,10 @@ void Peer::SendFromElsewhere(const CallArgs& args, const RequestOptions& options
       awaits_first_dial = args.ordered && IsUntried();
     }
   }
-  if (!none.ok() && !(awaits_first_dial && WillDial())) {
+  // Wait only for a dial that this side is going to make.
+  awaits_first_dial = awaits_first_dial && !is_client() && !unlisted() && core_->IsRunning() &&
+                      (dials_ || MayDialInReverse());
+  if (!none.ok() && !awaits_first_dial) {
     CountUnsent(HandlerId(args.handler), args.subroute, none);
     return fail(none);
   }
@@ -531,10 +534,6 @@ absl::StatusOr<uint64_t> Peer::Wait(const UnsentCall& call, TimePoint until, Wai
   }
   if (number.ok()) WatchDeadlines();
   return number;
-}
-
-bool Peer::WillDial() const {
-  return !is_client() && !unlisted() && core_->IsRunning() && (dials_ || MayDialInReverse());
 }
 
 void Peer::FailCallsThatAwaitFirstDial() {

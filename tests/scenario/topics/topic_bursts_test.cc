@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "grid/runtime/manager/peer.h"
 #include "handlers/stream_handler.h"
 #include "tests/scenario/topics/fleet.h"
 
@@ -96,6 +97,46 @@ TEST_F(TopicBurstsTest, SteadyTopicDoesNotWaitForAcknowledgementsOnALongLink) {
   fleet.Finish();
   for (size_t i = first; i < fleet.lines.size(); ++i)
     EXPECT_LT(fleet.lines[i].took, milliseconds(110)) << i;
+}
+
+TEST_F(TopicBurstsTest, SteadyTopicDoesNotWaitForAcknowledgementsBehindBulkTraffic) {
+  Fleet::Options options{.network = Fleet::WithRoundTrip(milliseconds(2))};
+  options.network.bytes_per_second = 2'500'000;
+  options.network.window_bytes = size_t{4} << 20;
+  Fleet fleet(options);
+  ASSERT_EQ(kFleetUpload.Register(fleet.simulation.cluster().manager(kOtherHost), &ReadAll),
+            absl::OkStatus());
+  const Listener& listener = fleet.Subscribe({.filters = {"room/1"}});
+  fleet.WarmUp({"room/1"}, kOtherHost);
+  for (int i = 0; i < 4; ++i) fleet.Publish("room/1", kOtherHost);
+  fleet.Finish();
+  for (int i = 0; i < 8; ++i) {
+    ++fleet.pending;
+    fleet.simulation.cluster().Spawn(
+        WriteAll(fleet.simulation.cluster().Peer(kHost, kOtherHost), fleet.pending));
+  }
+  fleet.simulation.RunFor(milliseconds(500));
+  for (int i = 0; i < 50; ++i) {
+    fleet.Publish("room/1", kOtherHost);
+    fleet.simulation.RunFor(milliseconds(20));
+    ASSERT_EQ(listener.lines.size(), fleet.lines.size());
+  }
+  fleet.Finish();
+  EXPECT_GT(fleet.lines.back().took, milliseconds(100)) << "its acknowledgement was late";
+}
+
+TEST_F(TopicBurstsTest, PingsAndSmallMessagesAreNoBulkInput) {
+  Fleet fleet({});
+  fleet.Subscribe({.filters = {"room/1"}});
+  fleet.WarmUp({"room/1"}, kOtherHost);
+  const Connection from = fleet.simulation.cluster().Peer(kHost, kOtherHost);
+  const TimePoint begin = fleet.Now();
+  fleet.Publish("room/1", kOtherHost, 100);
+  fleet.simulation.RunFor(seconds(30));
+  EXPECT_LT(from.peer()->LastBulkInput(), begin);
+  fleet.Publish("room/1", kOtherHost, 2'000);
+  fleet.Finish();
+  EXPECT_GT(from.peer()->LastBulkInput(), begin);
 }
 
 TEST_F(TopicBurstsTest, SlowHandlersOfOneMemberShareFrames) {

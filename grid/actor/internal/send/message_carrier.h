@@ -119,6 +119,9 @@ class MessageCarrier {
   // For the frames of such a stream. Deliver and DeliverMany run the interceptors by themselves.
   virtual ClientInterception InterceptionFor(const std::string& /*member*/) { return {}; }
 
+  // When a large message from `member`, or a part of one, has last arrived.
+  virtual TimePoint LastBulkInputFrom(const std::string& /*member*/) const { return {}; }
+
   // The box of a target of our own member; null when it is not there. Only for letters of our own
   // process, which every target trusts. Once the target is gone its box takes none.
   virtual std::shared_ptr<LetterBox> BoxHere(const Target& /*target*/) { return nullptr; }

@@ -290,6 +290,12 @@ ClientInterception Router::InterceptionFor(const std::string& member) {
   return {.chain = {to->peer(), chain}, .remote = to->peer()->Remote()};
 }
 
+TimePoint Router::LastBulkInputFrom(const std::string& member) const {
+  if (member == letters_->self()) return {};
+  const absl::StatusOr<Connection> to = To(member);
+  return to.ok() ? to->peer()->LastBulkInput() : TimePoint();
+}
+
 absl::Status Router::CheckMayBlock() const {
   std::shared_lock lock(mutex_);
   if (closed_) return absl::OkStatus();

@@ -36,6 +36,7 @@ class Router final : public MessageCarrier {
                    std::vector<std::unique_ptr<OutcomeSink>> sinks) override;
   absl::StatusOr<Stream> OpenTopic(const std::string& member, BytesView open) override;
   ClientInterception InterceptionFor(const std::string& member) override;
+  TimePoint LastBulkInputFrom(const std::string& member) const override;
   std::shared_ptr<LetterBox> BoxHere(const Target& target) override;
   void CountTimeout(const Target& target, const EncodedMessage& message) override;
   absl::Status CheckMayBlock() const override;

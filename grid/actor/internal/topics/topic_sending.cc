@@ -279,6 +279,7 @@ void PublisherCore::SendFrames(TopicMember& member, const Subscribers& ready) {
   // What is in flight can't be dropped any more, so most of a slow subscriber's queue stays here.
   const size_t most = waits_for_slow_ ? kMaxMessagesPerFrame : (options_.max_behind + 3) / 4;
   // Keep messages back from a silent member, because those in flight are lost with the connection.
+  if (member.stream.IsSilent()) member.stream.OnBulkInput(carrier_->LastBulkInputFrom(member.name));
   const bool silent = member.stream.IsSilent();
   for (const SubscriberPtr& one : ready) {
     TopicSubscriber& subscriber = *one;

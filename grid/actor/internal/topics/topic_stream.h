@@ -5,6 +5,7 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_TOPICS_TOPIC_STREAM_H_
 #define GRID_GRID_ACTOR_INTERNAL_TOPICS_TOPIC_STREAM_H_
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <list>
@@ -39,6 +40,9 @@ class TopicStream {
     gets_receipts_ = ack.sends_receipts;
     ack_due_ = TimePoint::max();
   }
+  // The acknowledgement may wait behind that input, so its time begins again. Small messages don't count,
+  // because pings also arrive over a link that is dead in our direction.
+  void OnBulkInput(TimePoint at) { ack_due_ = std::max(ack_due_, at + AckTimeout()); }
   void CountRequests(size_t publications, size_t deliveries) {
     publications_ += publications;
     deliveries_ += deliveries;
@@ -61,7 +65,7 @@ class TopicStream {
   void Skip(SlotNumber message) { changes_.skipped.push_back(message); }
   void AddFrame(std::vector<uint64_t> slots, const std::vector<const TopicItem*>& items) {
     GRID_INVARIANT(state_ == State::kIdle);
-    if (ack_due_ == TimePoint::max()) ack_due_ = used_ + 2 * round_trip_ + kAckMargin;
+    if (ack_due_ == TimePoint::max()) ack_due_ = used_ + AckTimeout();
     TopicHeader header = std::exchange(changes_, {});
     header.to = std::move(slots);
     size_t bytes = 0;
@@ -112,6 +116,7 @@ class TopicStream {
   // An acknowledgement is overdue after two round trips and this time.
   static constexpr std::chrono::milliseconds kAckMargin{50};
 
+  Duration AckTimeout() const { return 2 * round_trip_ + kAckMargin; }
   void Move(State from, State to) {
     GRID_INVARIANT(state_ == from);
     state_ = to;
