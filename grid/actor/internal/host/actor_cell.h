@@ -41,6 +41,14 @@ namespace grid::internal {
 
 struct ActorSubscriptions;
 
+// The factory of a function of Node::Subscribe. Its actor outlives max_restarts, because no other
+// would take its place.
+struct SubscribedFunction {
+  absl::StatusOr<std::unique_ptr<Actor>> operator()() const { return make(); }
+
+  ActorFactory make;
+};
+
 class ActorCell final : public ResidentBox {
  public:
   // `options` were checked.
@@ -142,9 +150,13 @@ class ActorCell final : public ResidentBox {
   void OnBodyEnd(const std::exception_ptr& thrown, const absl::Status& status);
   void Settle();
   void Restart();
+  // Whether a restart would now exceed ActorOptions::max_restarts.
+  bool IsAtRestartLimit();
   void Finish();
   // Logs what was thrown in `where`, and restarts or stops the actor for it.
   void OnException(std::string_view where, const std::exception_ptr& thrown);
+  // The same for the handler of `letter`, which gets its response.
+  void OnHandlerException(Letter& letter, const std::exception_ptr& thrown);
   // The same as the outcome of a start, which has failed.
   absl::Status StartError(std::string_view where, const std::exception_ptr& thrown);
 

@@ -248,8 +248,7 @@ void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour,
     try {
       behaviour(letter, context);
     } catch (...) {
-      OnException(letter.type(), std::current_exception());
-      if (letter.reply) letter.reply.Fail(failure_);
+      OnHandlerException(letter, std::current_exception());
     }
     if (letter.reply && !letter.reply.postponed()) {
       letter.reply = {};  // "no reply" may run the sender's callback
@@ -394,8 +393,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
       interrupted_ = true;
       if (acknowledged) ++runtime_->lost;
     } else if (exception != nullptr) {
-      OnException(current->type(), exception);
-      if (current->reply) current->reply.Fail(failure_);
+      OnHandlerException(*current, exception);
     }
     current.reset();
     if (lanes_.size() == 1 && !in_plain_handler_) actor_->replaced_.clear();

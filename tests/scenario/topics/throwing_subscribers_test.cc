@@ -1,0 +1,79 @@
+// A function of Node::Subscribe outlives its exceptions, unlike other actors.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <stdexcept>
+#include <string>
+#include <utility>
+
+#include "tests/scenario/topics/fleet.h"
+
+namespace grid::fleet {
+namespace {
+
+class ThrowingSubscriberTest : public ::testing::Test {
+ protected:
+  // Throws for every second line.
+  void Handle(const std::string& line) {
+    if (std::stoi(line) % 2 == 0) throw std::runtime_error("an even line");
+    ++handled_;
+  }
+  asio::awaitable<void> HandleLater(const std::string& line) {
+    co_await fleet_.simulation.cluster().Sleep(milliseconds(1));
+    Handle(line);
+  }
+  void Subscribe(ActorFactory factory) {
+    internal::SystemCore::Of(host()).StartSubscriber(
+        "room/1", std::move(factory), /*spends_credit=*/false,
+        Completion<absl::StatusOr<ActorHandle>>(
+            [](const absl::StatusOr<ActorHandle>& started) { EXPECT_TRUE(started.ok()); }));
+    fleet_.simulation.RunFor(seconds(2));
+  }
+  // Returns how many of a burst of 100 lines have failed with kInternal.
+  int PublishBurst() {
+    const size_t first = fleet_.lines.size();
+    for (int i = 0; i < 100; ++i) fleet_.Publish("room/1");
+    fleet_.Finish();
+    return static_cast<int>(
+        std::count_if(fleet_.lines.begin() + static_cast<ptrdiff_t>(first), fleet_.lines.end(),
+                      [](const Line& line) { return absl::IsInternal(line.status); }));
+  }
+  void ExpectToOutliveItsExceptions() {
+    EXPECT_EQ(PublishBurst(), 10);
+    EXPECT_EQ(handled_, 50);
+    EXPECT_EQ(host().Stats().exceptions, 50u);
+    EXPECT_EQ(host().Stats().restarts, 10u);
+    EXPECT_EQ(fleet_.simulation.cluster().log(kHost).Count("skips the messages"), 10u) << "of 40";
+    fleet_.simulation.RunFor(seconds(61));
+    EXPECT_EQ(PublishBurst(), 10) << "in the next restart_window";
+    EXPECT_EQ(handled_, 100);
+  }
+  ActorSystem& host() { return fleet_.simulation.actors(kHost); }
+
+  int handled_ = 0;
+  Fleet fleet_{Fleet::Options()};
+};
+
+TEST_F(ThrowingSubscriberTest, FunctionSkipsMessagesBeyondTheRestartLimit) {
+  Subscribe(Hears(kLine, [this](const std::string& line) { Handle(line); }));
+  ExpectToOutliveItsExceptions();
+}
+
+TEST_F(ThrowingSubscriberTest, CoroutineSkipsMessagesBeyondTheRestartLimit) {
+  Subscribe(Hears(kLine, [this](const std::string& line) { return HandleLater(line); }));
+  ExpectToOutliveItsExceptions();
+}
+
+TEST_F(ThrowingSubscriberTest, ActorThatTheProgramStartsKeepsItsRestartLimit) {
+  host().Start(
+      *Name::Parse("room/1/own"), Hears(kLine, [this](const std::string& line) { Handle(line); }),
+      {.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}}, asio::detached);
+  fleet_.simulation.RunFor(seconds(2));
+  EXPECT_EQ(PublishBurst(), 11);
+  EXPECT_EQ(handled_, 10);
+  EXPECT_EQ(host().Stats().restart_limit, 1u);
+}
+
+}  // namespace
+}  // namespace grid::fleet
