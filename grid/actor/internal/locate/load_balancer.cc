@@ -25,19 +25,25 @@ uint64_t MailboxOf(const Entry& entry) {
   return mailbox;
 }
 
-// The first target from `turn` on that has not left and was not tried, if possible on a healthy
-// member. The membership may be out of date, so it excludes no target.
+// A target that has not left and was not tried, if possible on a healthy member. The membership may be
+// out of date, so it excludes no target.
 CandidatePtr NextInGroup(const std::vector<CandidatePtr>& group, uint64_t turn,
                          std::span<const CandidatePtr> tried) {
-  CandidatePtr doubtful;
-  for (size_t i = 0; i < group.size(); ++i) {
-    const CandidatePtr& next = group[(turn + i) % group.size()];
-    if (next->left || Rotation<Candidate>::Among(tried, next)) continue;
-    const bool up = next->group_health == nullptr || *next->group_health == MemberHealth::kUp;
-    if (up && !next->disconnected) return next;
-    if (doubtful == nullptr) doubtful = next;
+  for (const bool must_be_healthy : {true, false}) {
+    const auto fits = [&](const CandidatePtr& one) {
+      if (one->left || Rotation<Candidate>::Among(tried, one)) return false;
+      const bool up = one->group_health == nullptr || *one->group_health == MemberHealth::kUp;
+      return !must_be_healthy || (up && !one->disconnected);
+    };
+    if (const CandidatePtr& next = group[turn % group.size()]; fits(next)) return next;
+    // Draw a substitute, because the next target by name would get the share of a whole member.
+    std::vector<const CandidatePtr*> others;
+    for (const CandidatePtr& one : group) {
+      if (fits(one)) others.push_back(&one);
+    }
+    if (!others.empty()) return *others[RandomOf(turn) % others.size()];
   }
-  return doubtful;
+  return nullptr;
 }
 
 }  // namespace
@@ -79,6 +85,7 @@ LoadBalancer::LoadBalancer(const Selector& selector, std::string self, uint64_t 
       group_segments_(selector.under().has_value() ? selector.under()->size() + 1 : 0),
       by_name_(!selector.under().has_value()),
       takes_draining_(selector.where().contains(kDraining)),
+      first_group_turn_(static_cast<uint32_t>(RandomOf(seed))),
       rotation_(seed) {}
 
 Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
@@ -217,7 +224,7 @@ std::vector<CandidatePtr> LoadBalancer::Select(const Routing& routing, Cursor& c
   Rebuild();
   if (routing.mode() != Routing::Mode::kOnePerNextSegment) return usable_;
   std::vector<CandidatePtr> selected;
-  const uint64_t turn = rotation_.NextTurn(cursor);
+  const uint64_t turn = NextGroupTurn(cursor);
   for (const auto& [segment, group] : Groups()) {
     const CandidatePtr next = NextInGroup(group, turn, {});
     selected.push_back(next != nullptr ? next : group[turn % group.size()]);
@@ -230,7 +237,7 @@ CandidatePtr LoadBalancer::Another(const Routing& routing, Cursor& cursor,
   if (routing.mode() != Routing::Mode::kOnePerNextSegment) return nullptr;
   const auto found = Groups().find(GroupOf(tried.back()->target.name, group_segments_));
   if (found == groups_.end()) return nullptr;
-  return NextInGroup(found->second, rotation_.NextTurn(cursor), tried);
+  return NextInGroup(found->second, NextGroupTurn(cursor), tried);
 }
 
 CandidatePtr LoadBalancer::Find(const Name& name, uint64_t epoch) const {

@@ -159,12 +159,15 @@ class LoadBalancer {
   bool IsReplaced(std::map<Key, CandidatePtr>::const_iterator at) const;
   void RemovePattern(const CandidatePtr& candidate);
   void Rebuild();
+  uint64_t NextGroupTurn(Cursor& cursor) { return first_group_turn_ + rotation_.NextTurn(cursor); }
   const std::map<std::string, Candidates, std::less<>>& Groups();
 
   const std::string self_;
   const size_t group_segments_;  // segments of a name that make its group; 0: all of them
   const bool by_name_;
   const bool takes_draining_;
+  const uint32_t
+      first_group_turn_;  // random, so that short-lived processes choose different targets
 
   std::map<Key, CandidatePtr> all_;
   std::map<std::string, std::set<Key>> by_pattern_;

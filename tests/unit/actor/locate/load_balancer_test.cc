@@ -7,6 +7,7 @@
 #include <map>
 #include <set>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "grid/actor/actor_options.h"
@@ -306,8 +307,9 @@ TEST(LoadBalancerTest, OnePerNextSegment_OneOfEachGroupInTurn) {
                                       E("r/k/1.1/x", "m1", 3), E("r/k/1.1/x", "m2", 4),
                                       E("r/k/2.0", "m3", 5)};
   Balancer balancer = Make(Routing::OnePerNextSegment(), entries);
-  EXPECT_EQ(Selected(balancer), "r/k/1.0/x r/k/1.1/x r/k/2.0 ");
-  EXPECT_EQ(Selected(balancer), "r/k/1.0/y r/k/1.1/x r/k/2.0 ");
+  EXPECT_EQ(
+      (std::set{Selected(balancer), Selected(balancer)}),
+      (std::set<std::string>{"r/k/1.0/x r/k/1.1/x r/k/2.0 ", "r/k/1.0/y r/k/1.1/x r/k/2.0 "}));
   balancer.Leave(*balancer.Find(N("r/k/1.0/x"), 1));
   balancer.Leave(*balancer.Find(N("r/k/2.0"), 5));
   for (int i = 0; i < 3; ++i) EXPECT_EQ(Selected(balancer), "r/k/1.0/y r/k/1.1/x r/k/2.0 ");
@@ -321,6 +323,34 @@ TEST(LoadBalancerTest, OnePerNextSegment_OneOfEachGroupInTurn) {
   Balancer names =
       Make(Routing::OnePerNextSegment(), entries, Selector::Of({N("r/k/1.0/x"), N("r/k/1.1/x")}));
   EXPECT_EQ(names.Select().size(), 4u);
+}
+
+// One group, with four workers on each of the members m0 to m2. Neighbours by name share a member.
+Balancer MakeTwelveWorkers(uint64_t seed) {
+  std::vector<Entry> entries;
+  for (uint64_t i = 0; i < 12; ++i) {
+    const std::string member = "m" + std::to_string(i / 4);
+    entries.push_back(E("r/k/g/" + member + "-" + std::to_string(i), member, i + 1));
+  }
+  return Make(Routing::OnePerNextSegment(), entries, Selector::Under(*Path::Parse("r/k")), seed);
+}
+
+TEST(LoadBalancerTest, OnePerNextSegment_SpreadsTheShareOfALostMember) {
+  Balancer balancer = MakeTwelveWorkers(1);
+  balancer.Lost("m1");
+  std::map<std::string, int> jobs;
+  for (int i = 0; i < 2400; ++i) ++jobs[Selected(balancer)];
+  EXPECT_EQ(jobs.size(), 8u);
+  for (const auto& [worker, count] : jobs) EXPECT_NEAR(count, 300, 40) << worker;
+}
+
+TEST(LoadBalancerTest, OnePerNextSegment_TheSeedChoosesTheFirstWorker) {
+  std::set<std::string> first;
+  for (uint64_t seed = 1; seed <= 100; ++seed) {
+    Balancer balancer = MakeTwelveWorkers(seed), twin = MakeTwelveWorkers(seed);
+    EXPECT_EQ(*first.insert(Selected(balancer)).first, Selected(twin));
+  }
+  EXPECT_EQ(first.size(), 12u);
 }
 
 }  // namespace

@@ -242,20 +242,35 @@ TEST_F(GatherTest, Merge_DropsFailuresOfWhoHoldsTheNameNoMore) {
   EXPECT_EQ(all.size(), 1u);
 }
 
-TEST_F(GatherTest, OnePerNextSegment_OneOfEachVersion) {
+class GroupGatherTest : public GatherTest {
+ protected:
+  // A group of two begins at either target. Returns the gather that has begun at `first`.
+  GatherResults<int64_t> GatherBeginningAt(const std::string& first) {
+    const Recipients to = To(Under("r/k"), Routing::OnePerNextSegment());
+    GatherResults<int64_t> results = GatherAll(to);
+    if (post_->Names().at(0) == first) return results;
+    post_->sent.clear();
+    post_->messages = 0;
+    results = GatherAll(to);
+    EXPECT_EQ(post_->Names().at(0), first);
+    return results;
+  }
+};
+
+TEST_F(GroupGatherTest, OnePerNextSegment_OneOfEachVersion) {
   std::vector<Registration> held;
   for (const char* name : {"r/k/1.0/x", "r/k/1.0/y", "r/k/1.1/x"}) {
     held.push_back(Register("a", name));
   }
   held.push_back(Register("b", "r/k/2.0"));
   post_->script = AnswerOne();
-  const GatherResults<int64_t> results = GatherAll(To(Under("r/k"), Routing::OnePerNextSegment()));
+  const GatherResults<int64_t> results = GatherBeginningAt("r/k/1.0/x");
   EXPECT_EQ(results.size(), 3u);
   EXPECT_EQ(post_->Names(), (std::vector<std::string>{"r/k/1.0/x", "r/k/1.1/x", "r/k/2.0"}));
   EXPECT_EQ(post_->messages, 2u);
 }
 
-TEST_F(GatherTest, OnePerNextSegment_WhoFailsIsReplacedByAnotherOfItsGroup) {
+TEST_F(GroupGatherTest, OnePerNextSegment_WhoFailsIsReplacedByAnotherOfItsGroup) {
   const Registration x = Register("a", "r/k/1.0/x"), y = Register("b", "r/k/1.0/y");
   const Registration other = Register("c", "r/k/1.1/x");
   for (const absl::Status& failure : {Unreachable(), ClosedError("r/k/1.0/x")}) {
@@ -265,19 +280,19 @@ TEST_F(GatherTest, OnePerNextSegment_WhoFailsIsReplacedByAnotherOfItsGroup) {
       if (sent.target.member == "a") return failure;
       return Number(1);
     };
-    const auto results = GatherAll(To(Under("r/k"), Routing::OnePerNextSegment()));
+    const auto results = GatherBeginningAt("r/k/1.0/x");
     EXPECT_EQ(results.succeeded(), (std::vector<Name>{N("r/k/1.0/y"), N("r/k/1.1/x")})) << failure;
     EXPECT_EQ(post_->Names(), (std::vector<std::string>{"r/k/1.0/x", "r/k/1.1/x", "r/k/1.0/y"}));
   }
 }
 
-TEST_F(GatherTest, OnePerNextSegment_SoIsWhoIsNotThereAnyMore) {
+TEST_F(GroupGatherTest, OnePerNextSegment_SoIsWhoIsNotThereAnyMore) {
   const Registration x = Register("a", "r/k/1.0/x"), y = Register("b", "r/k/1.0/y");
   post_->script = [&](const FakeCarrier::Sent& sent) -> LetterOutcome {
     if (sent.target.member == "b") return Number(1);
     return NoSuchTargetError(sent.target.name.text(), sent.target.epoch, 0);
   };
-  const auto results = GatherAll(To(Under("r/k"), Routing::OnePerNextSegment()));
+  const auto results = GatherBeginningAt("r/k/1.0/x");
   EXPECT_EQ(results.succeeded(), std::vector<Name>{N("r/k/1.0/y")});
 }
 
