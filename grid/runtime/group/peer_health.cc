@@ -28,6 +28,26 @@ constexpr uint32_t kSuccessesToForgive = 64, kMostRelapses = 3;
 
 }  // namespace
 
+// If some requests fail at every peer, the lowest rate is low by chance. So each rate gets a margin
+// for its uncertainty.
+double PeerHealth::RateOfBest(std::span<const PeerHealth* const> others) const {
+  constexpr double kStandardErrors = 1.5;
+  // The rates lag behind a fault that has just reached all peers.
+  if (!avoided_ && std::ranges::all_of(others, &PeerHealth::last_failed_)) return 1;
+  double failures = 0, calls = 0, lowest = 1;
+  for (const PeerHealth* other : others) {
+    if (other->avoided_) continue;
+    failures += other->failure_rate_ * other->samples_;
+    calls += other->samples_;
+  }
+  const double pooled = failures / std::max(calls, 1.0);
+  for (const PeerHealth* other : others) {
+    const double error = std::sqrt(pooled * (1 - pooled) / std::max(other->samples_, 1u));
+    lowest = std::min(lowest, other->failure_rate_ + kStandardErrors * error);
+  }
+  return lowest;
+}
+
 bool PeerHealth::ProbeIsDue(const Position& at) const {
   return avoided_ && !probing_ && at.now >= paused_until_.now &&
          (at.calls >= paused_until_.calls || at.now - paused_until_.now >= kLongestPause);

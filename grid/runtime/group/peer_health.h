@@ -13,6 +13,7 @@
 #define GRID_GRID_RUNTIME_GROUP_PEER_HEALTH_H_
 
 #include <cstdint>
+#include <span>
 
 #include "grid/base/clock.h"
 
@@ -28,18 +29,16 @@ class PeerHealth {
   struct Outcome {
     bool failed;
     Duration timeout;  // that the call had
-    double others;     // how often the best other peer may fail; 1 if there is none
+    double others;     // from RateOfBest
   };
 
   bool avoided() const { return avoided_; }
-  // 0 to 1, of its recent calls.
-  double failure_rate() const { return failure_rate_; }
-  // The number of calls that failure_rate() rests on.
-  uint32_t samples() const { return samples_; }
-  bool last_failed() const { return last_failed_; }
+  bool probing() const { return probing_; }
   // Changes with avoided(). The outcome of a call from an earlier period must not be reported.
   uint32_t period() const { return period_; }
 
+  // How often the best of the other connected peers may fail; 1 if there is none.
+  double RateOfBest(std::span<const PeerHealth* const> others) const;
   bool ProbeIsDue(const Position& at) const;
   void OnProbeStarted() { probing_ = true; }
   // Also for a probe that has no outcome, because it was cancelled.
@@ -54,8 +53,8 @@ class PeerHealth {
   void Pause(const Outcome& outcome, const Position& at);
   void SetAvoided(bool avoided);
 
-  double failure_rate_ = 0;
-  double evidence_ = 0;  // the log-likelihood ratio that it is worse than the others
+  double failure_rate_ = 0;  // 0 to 1, of its last samples_ calls
+  double evidence_ = 0;      // the log-likelihood ratio that it is worse than the others
   bool avoided_ = false, probing_ = false, last_failed_ = false;
   uint32_t period_ = 0, samples_ = 0;
   uint32_t doublings_ = 0;  // of the pause

@@ -1,8 +1,6 @@
 #include "grid/runtime/group/peer_set.h"
 
 #include <algorithm>
-#include <chrono>
-#include <cmath>
 
 #include "absl/strings/str_cat.h"
 #include "grid/routing/rendezvous.h"
@@ -21,57 +19,30 @@ constexpr size_t kMostEndpoints = 65'536;
 // has not responded for this many times the usual time of a call.
 constexpr int kSilentFor = 10;
 
-// A stream that has not failed for this long has passed its probe.
-constexpr std::chrono::seconds kLongestStreamProbe{1};
-
-void EndStreamProbe(GroupEndpoint& endpoint) {
-  endpoint.stream_probe = 0;
-  endpoint.stream_health.OnProbeEnded();
+// The records of the connected peers other than `endpoint`.
+template <typename Health>
+std::vector<const Health*> ConnectedOthers(const GroupSubroute& subroute,
+                                           const GroupEndpoint& endpoint,
+                                           Health GroupEndpoint::*record) {
+  std::vector<const Health*> others;
+  others.reserve(subroute.endpoints.size());
+  for (const auto& other : subroute.endpoints) {
+    if (other.get() != &endpoint && !other->member->disconnected)
+      others.push_back(&(*other.*record));
+  }
+  return others;
 }
 
-// How often the best of the other peers may fail; 1 if none takes calls. If some requests fail at
-// every peer, the lowest rate is low by chance. So each rate gets a margin for its uncertainty.
-double OthersFailureRate(const GroupSubroute& subroute, const GroupEndpoint& endpoint,
-                         PeerHealth GroupEndpoint::*record) {
-  constexpr double kStandardErrors = 1.5;
-  const auto for_others = [&](auto visit) {
-    for (const auto& other : subroute.endpoints) {
-      if (other.get() != &endpoint && !other->member->disconnected) visit((*other).*record);
-    }
-  };
-  double failures = 0, calls = 0, lowest = 1;
-  bool all_fail_now = true;
-  for_others([&](const PeerHealth& health) {
-    all_fail_now = all_fail_now && health.last_failed();
-    if (health.avoided()) return;
-    failures += health.failure_rate() * health.samples();
-    calls += health.samples();
-  });
-  // The rates lag behind a fault that has just reached all peers.
-  if (all_fail_now && !(endpoint.*record).avoided()) return 1;
-  const double pooled = failures / std::max(calls, 1.0);
-  for_others([&](const PeerHealth& health) {
-    const double error = std::sqrt(pooled * (1 - pooled) / std::max(health.samples(), 1u));
-    lowest = std::min(lowest, health.failure_rate() + kStandardErrors * error);
-  });
-  return lowest;
+auto StreamNeighbours(const GroupSubroute& subroute, const GroupEndpoint& endpoint) {
+  return [&] { return ConnectedOthers(subroute, endpoint, &GroupEndpoint::stream_health); };
 }
 
-// Whether a stream that times out shows a hung peer. Watches and long polls time out at every peer, even
-// if a few succeed. So none may have succeeded here meanwhile. Another peer that could have got the
-// stream must have served all of them meanwhile, and have far fewer open.
-bool ShowsHungPeer(const ChosenPeer& to, HandlerId handler) {
-  const StreamHistory& own = to.endpoint->streams.at(handler.value());
-  if (to.stream_turn == 0 || own.success_at >= to.stream_turn) return false;
-  const auto& among = to.stream_view.empty() ? to.subroute->endpoints : to.stream_view;
-  return std::ranges::any_of(among, [&](const auto& endpoint) {
-    const auto found = endpoint->streams.find(handler.value());
-    if (endpoint == to.endpoint || endpoint->left || found == endpoint->streams.end()) return false;
-    const StreamHistory& other = found->second;
-    // Ignore the counts for a probe, because it is the only stream at its peer.
-    return other.unserved_at < std::min(other.success_at, to.stream_turn) &&
-           (2 * other.open < own.open || to.stream_probe != 0);
-  });
+StreamHealth::End StreamEndOf(const absl::Status& outcome) {
+  using End = StreamHealth::End;
+  if (outcome.ok()) return End::kSucceeded;
+  if (!IsPeerFailure(outcome))
+    return DeliveryOf(outcome) == Delivery::kExecuted ? End::kAnswered : End::kCancelled;
+  return absl::IsDeadlineExceeded(outcome) ? End::kTimedOut : End::kFailed;
 }
 
 // Stands in for a host that is not in the set.
@@ -248,9 +219,13 @@ Rotation<GroupEndpoint>::Endpoints PeerSet::EndpointsOf(const GroupSubroute& sub
   return endpoints;
 }
 
+PeerHealth::Position PeerSet::PositionOf(const GroupSubroute& subroute) const {
+  return {core_->context().clock->Now(), subroute.turn};
+}
+
 // A peer whose probe is due is in the rotation, so it never gets more than its usual share.
 void PeerSet::UpdateRotation(GroupSubroute& subroute, bool with_probes) {
-  const PeerHealth::Position at = {core_->context().clock->Now(), subroute.turn};
+  const PeerHealth::Position at = PositionOf(subroute);
   bool changed = false;
   subroute.any_left = false;
   for (const auto& endpoint : subroute.endpoints) {
@@ -272,20 +247,14 @@ std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
   // Skip the search where possible, because a stream picks once for each peer that is down.
   const bool by_load = mode == Routing::Mode::kLeastOutstanding && tried.empty();
   if (usual == nullptr || (!by_load && !usual->stream_health.avoided())) return usual;
-  const PeerHealth::Position at = {core_->context().clock->Now(), subroute.turn};
+  const PeerHealth::Position at = PositionOf(subroute);
+  const auto choice = tried.empty() ? StreamHealth::Choice::kFirst : StreamHealth::Choice::kLater;
   std::vector<const std::shared_ptr<GroupEndpoint>*> usable;
   usable.reserve(among.size());
   for (const auto& endpoint : among) {
-    if (endpoint->stream_probe != 0 &&
-        at.now - endpoint->stream_probe_began >= kLongestStreamProbe) {
-      EndStreamProbe(*endpoint);
-      LearnFromStream(subroute, *endpoint, /*failed=*/false);
-    }
-    // Forget an old fault, because a burst of streams is placed before its first probe ends.
-    endpoint->stream_health.Expire(at.now);
-    const PeerHealth& health = endpoint->stream_health;
-    const bool avoided = health.avoided() && !(tried.empty() && health.ProbeIsDue(at));
-    if (!endpoint->left && !avoided && !Rotation<GroupEndpoint>::Among(tried, endpoint))
+    endpoint->stream_health.Advance(at, StreamNeighbours(subroute, *endpoint));
+    if (!endpoint->left && endpoint->stream_health.Accepts(choice, at) &&
+        !Rotation<GroupEndpoint>::Among(tried, endpoint))
       usable.push_back(&endpoint);
   }
   if (usable.empty()) return usual;
@@ -301,28 +270,13 @@ std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
   };
   // Keep a peer that is down, or whose streams end early, to its own turn, because its load is always low.
   const auto serves = [&](GroupEndpoint& endpoint) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    const auto found = endpoint.streams.find(handler.value());
-    return (found == endpoint.streams.end() || found->second.last_ok) &&
-           PeerOf(*endpoint.member)->TakesCalls();
+    return endpoint.stream_health.LastSucceeded(handler) && PeerOf(*endpoint.member)->TakesCalls();
   };
   const auto* least = usable.front();
   for (const auto* one : usable) {
     if (load(one) < load(least) && serves(**one)) least = one;
   }
   return *least;
-}
-
-void PeerSet::BeginStream(ChosenPeer& to, HandlerId handler, bool may_probe) {
-  GroupEndpoint& endpoint = *to.endpoint;
-  ++to.member().open_streams[handler.value()];
-  const StreamHistory first = {.unserved_at = to.subroute->turn - 1};
-  ++endpoint.streams.try_emplace(handler.value(), first).first->second.open;
-  to.period = endpoint.stream_health.period();
-  const TimePoint now = core_->context().clock->Now();
-  if (!may_probe || !endpoint.stream_health.ProbeIsDue({now, to.subroute->turn})) return;
-  endpoint.stream_health.OnProbeStarted();
-  endpoint.stream_probe = to.stream_probe = to.subroute->turn;
-  endpoint.stream_probe_began = now;
 }
 
 ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried tried,
@@ -370,11 +324,15 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
   // A stream takes its usual peer's turn wherever it goes, so that the calls on a view don't go there instead.
   if (tried.empty()) (usual != nullptr ? usual : endpoint)->last_turn = subroute->turn;
   ChosenPeer chosen = Choose(subroute, std::move(endpoint));
-  if (by_streams) {
-    chosen.stream_turn = subroute->turn;
-    chosen.stream_view = std::move(in_view);
+  if (stream != nullptr) {
+    using Choice = StreamHealth::Choice;
+    const Choice choice = !by_streams     ? Choice::kBound
+                          : tried.empty() ? Choice::kFirst
+                                          : Choice::kLater;
+    chosen.stream = chosen.endpoint->stream_health.OnBegun(*stream, choice, PositionOf(*subroute));
+    if (by_streams) chosen.stream_view = std::move(in_view);
+    ++chosen.member().open_streams[stream->value()];
   }
-  if (stream != nullptr) BeginStream(chosen, *stream, /*may_probe=*/by_streams && tried.empty());
   chosen.probe = stream == nullptr && chosen.endpoint->health.avoided() && !chosen.endpoint->left;
   if (chosen.probe) chosen.endpoint->health.OnProbeStarted();
   return chosen;
@@ -383,42 +341,29 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
 // --- Learning ---
 
 void PeerSet::OnStreamMessage(const ChosenPeer& to) {
-  if (to.stream_probe == 0) return;
+  if (!to.stream.probe) return;
   std::lock_guard lock(mutex_);
-  if (to.stream_probe != to.endpoint->stream_probe) return;
-  EndStreamProbe(*to.endpoint);
-  LearnFromStream(*to.subroute, *to.endpoint, /*failed=*/false);
+  to.endpoint->stream_health.OnFirstMessage(to.stream, PositionOf(*to.subroute),
+                                            StreamNeighbours(*to.subroute, *to.endpoint));
 }
 
 void PeerSet::OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome) {
-  const bool responded = outcome.ok() || DeliveryOf(outcome) == Delivery::kExecuted;
-  const bool failed = !outcome.ok() && IsPeerFailure(outcome);
+  const StreamHealth::End end = StreamEndOf(outcome);
   const bool present = to.peer->TakesCalls() && !to.peer->drains();
-  const bool timed_out = absl::IsDeadlineExceeded(outcome);
+  const auto alternatives = [&to] {
+    std::vector<const StreamHealth*> others;
+    for (const auto& other : to.stream_view.empty() ? to.subroute->endpoints : to.stream_view) {
+      if (other != to.endpoint && !other->left) others.push_back(&other->stream_health);
+    }
+    return others;
+  };
   std::lock_guard lock(mutex_);
-  StreamHistory& history = to.endpoint->streams.at(handler.value());
-  history.last_ok = outcome.ok();
-  if (outcome.ok()) history.success_at = to.subroute->turn;
-  if (!outcome.ok() || !present) history.unserved_at = to.subroute->turn;
-  // A cancellation, a drain or a lost connection says nothing about the subroute.
-  const bool counts = (failed ? present : responded) && (!timed_out || ShowsHungPeer(to, handler));
-  --history.open;
   const auto open = to.member().open_streams.find(handler.value());
   if (--open->second == 0) to.member().open_streams.erase(open);
-  if (to.period != to.endpoint->stream_health.period()) return;
-  if (to.stream_probe == to.endpoint->stream_probe) EndStreamProbe(*to.endpoint);
-  if (counts) LearnFromStream(*to.subroute, *to.endpoint, failed);
-}
-
-void PeerSet::LearnFromStream(const GroupSubroute& subroute, GroupEndpoint& endpoint, bool failed) {
-  PeerHealth& health = endpoint.stream_health;
+  StreamHealth& health = to.endpoint->stream_health;
   const bool was_avoided = health.avoided();
-  const double others = failed || was_avoided
-                            ? OthersFailureRate(subroute, endpoint, &GroupEndpoint::stream_health)
-                            : 0;
-  health.OnOutcome({failed, Duration::max(), others},
-                   {core_->context().clock->Now(), subroute.turn});
-  if (!health.avoided()) EndStreamProbe(endpoint);
+  health.OnEnded(to.stream, handler, end, present, PositionOf(*to.subroute),
+                 StreamNeighbours(*to.subroute, *to.endpoint), alternatives);
   stats_.skipped += !was_avoided && health.avoided();
 }
 
@@ -457,9 +402,8 @@ void PeerSet::Report(const ChosenPeer& to, HandlerId handler, const absl::Status
   if (disconnected || hopeless || (!responded && !failed)) return;
   const bool was_avoided = health.avoided();
   if (!failed && !was_avoided) return health.OnOutcome({false, timeout, 0}, {});
-  health.OnOutcome(
-      {failed, timeout, OthersFailureRate(*to.subroute, *to.endpoint, &GroupEndpoint::health)},
-      {now, to.subroute->turn});
+  const auto others = ConnectedOthers(*to.subroute, *to.endpoint, &GroupEndpoint::health);
+  health.OnOutcome({failed, timeout, health.RateOfBest(others)}, {now, to.subroute->turn});
   if (was_avoided || !health.avoided()) return;
   ++stats_.skipped;
   to.subroute->any_left = true;

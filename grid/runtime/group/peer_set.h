@@ -3,7 +3,7 @@
 // Calls avoid a peer on all subroutes while it is not connected, and on one subroute while its
 // PeerHealth there says so. An avoided peer is still tried after all others have failed.
 //
-// Streams have a PeerHealth of their own, so that they never change where calls go. They avoid a peer by
+// Streams have a StreamHealth beside it, so that they never change where calls go. They avoid a peer by
 // either record. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_GROUP_PEER_SET_H_
 #define GRID_GRID_RUNTIME_GROUP_PEER_SET_H_
@@ -30,6 +30,7 @@
 #include "grid/routing/routing.h"
 #include "grid/runtime/group/hedge_delay.h"
 #include "grid/runtime/group/peer_health.h"
+#include "grid/runtime/group/stream_health.h"
 #include "grid/stats.h"
 #include "handlers/handler_id.h"
 
@@ -50,7 +51,7 @@ struct GroupMember {
   // The rest is guarded by the mutex of the set.
   std::shared_ptr<Peer> peer;                            // null until it is needed
   bool disconnected = false;                             // or stalled; a call has found it so
-  absl::flat_hash_map<uint16_t, uint32_t> open_streams;  // by handler
+  absl::flat_hash_map<uint16_t, uint32_t> open_streams;  // by handler, on all subroutes
 };
 
 // Tracks whether a peer has stopped responding to calls that other peers serve.
@@ -67,15 +68,6 @@ struct PeerSilence {
   Duration overtaken_in{0};  // the duration of the latest hedge that has won
 };
 
-// The streams of one handler at one endpoint. Times are turns of the subroute.
-struct StreamHistory {
-  uint32_t open = 0;
-  bool last_ok = true;      // of those that have ended
-  uint64_t success_at = 0;  // the latest; 0: none
-  // The latest turn at which one ended without success, or at which the peer was absent.
-  uint64_t unserved_at = 0;
-};
-
 // A member on one subroute, as a Rotation needs it. Guarded by the mutex of the set.
 struct GroupEndpoint {
   explicit GroupEndpoint(std::shared_ptr<GroupMember> of)
@@ -89,11 +81,9 @@ struct GroupEndpoint {
   const std::atomic<uint32_t>& outstanding;
   bool left = false;
   uint64_t last_turn = 0;  // of its subroute, when it last got a first attempt
-  PeerHealth health, stream_health;
-  uint64_t stream_probe = 0;  // the turn of the stream that probes it; 0: none
-  TimePoint stream_probe_began;
-  absl::flat_hash_map<uint16_t, StreamHistory> streams;  // by handler
-  PeerSilence silence;                                   // of all handlers together
+  PeerHealth health;
+  StreamHealth stream_health;
+  PeerSilence silence;  // of all handlers together
   // For each handler that has lost to a hedge here. Reads from a disk may hang while its page cache
   // still accepts writes, so only a response of the same handler ends this silence.
   std::map<HandlerId, PeerSilence> handler_silence;
@@ -121,9 +111,7 @@ struct ChosenPeer {
   std::shared_ptr<Peer> peer = {};
   uint32_t period = 0;  // of its health
   bool probe = false;
-  uint64_t stream_probe = 0;  // as in GroupEndpoint
-  // Of the subroute, when the stream began. 0 if Hash or LocalFirst has chosen the peer.
-  uint64_t stream_turn = 0;
+  StreamHealth::Stream stream = {};
   Rotation<GroupEndpoint>::Endpoints stream_view = {};  // empty: all peers
 };
 
@@ -197,10 +185,7 @@ class PeerSet {
                                                const std::shared_ptr<GroupEndpoint>& usual,
                                                Tried tried, HandlerId handler)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void BeginStream(ChosenPeer& to, HandlerId handler, bool may_probe)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void LearnFromStream(const GroupSubroute& subroute, GroupEndpoint& endpoint, bool failed)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  PeerHealth::Position PositionOf(const GroupSubroute& subroute) const;
 
   const std::shared_ptr<ManagerCore> core_;
   RetryBudget hedge_budget_;
