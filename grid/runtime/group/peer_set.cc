@@ -42,6 +42,7 @@ StreamHealth::End StreamEndOf(const absl::Status& outcome) {
   if (outcome.ok()) return End::kSucceeded;
   if (!IsPeerFailure(outcome))
     return DeliveryOf(outcome) == Delivery::kExecuted ? End::kAnswered : End::kCancelled;
+  if (absl::IsResourceExhausted(outcome)) return End::kExhausted;
   return absl::IsDeadlineExceeded(outcome) ? End::kTimedOut : End::kFailed;
 }
 

@@ -9,6 +9,8 @@ namespace grid::internal {
 namespace {
 
 constexpr std::chrono::seconds kLongestStreamProbe{1};
+// A peer counts as completing streams for this long after a success.
+constexpr std::chrono::seconds kRecentStreamSuccess{2};
 
 }  // namespace
 
@@ -56,11 +58,17 @@ void StreamHealth::OnEnded(const Stream& stream, HandlerId handler, End end, boo
   History& history = histories_.at(handler.value());
   GRID_INVARIANT(history.open > 0 && stream.turn <= at.calls);
   history.last_succeeded = end == End::kSucceeded;
-  if (end == End::kSucceeded) history.success_turn = at.calls;
+  if (end == End::kSucceeded) {
+    history.success_turn = at.calls;
+    history.succeeded_at = at.now;
+  }
   if (end != End::kSucceeded || !present) history.unserved_turn = at.calls;
   const bool served = end == End::kSucceeded || end == End::kAnswered;
+  const bool broken =
+      end == End::kFailed ||
+      (end == End::kExhausted && history.succeeded_at <= at.now - kRecentStreamSuccess);
   const bool failed = present && (end == End::kTimedOut ? ShowsHang(stream, handler, alternatives)
-                                                        : end == End::kFailed);
+                                                        : broken && stream.turn > failure_turn_);
   --history.open;
   if (IsCurrentProbe(stream)) EndProbe();
   if ((served || failed) && stream.period == health_.period()) Learn(failed, at, connected);
@@ -89,6 +97,7 @@ void StreamHealth::Learn(bool failed, const Position& at, Others connected) {
   if (failed || avoided()) {
     for (const StreamHealth* peer : connected()) others.push_back(&peer->health_);
   }
+  if (failed) failure_turn_ = at.calls;
   health_.OnOutcome({failed, Duration::max(), health_.RateOfBest(others)}, at);
   if (!avoided()) EndProbe();
   CheckInvariants();

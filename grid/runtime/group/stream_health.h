@@ -3,9 +3,12 @@
 // It decides which ends of streams are evidence, and a PeerHealth weighs that evidence.
 //
 // - A cancellation, a drain or a lost connection is no evidence.
+// - One event can end all open streams, so failures of streams that were open together count once.
+// - A peer that completes streams of a handler is only busy if it refuses others with kResourceExhausted.
 // - Watches and long polls time out at every peer, even if a few succeed. So a timeout is a failure only
 //   if no stream of its handler has succeeded here meanwhile. Another peer that could have got the
-//   stream must also have had only successes meanwhile, and have less than half as many open.
+//   stream must also have had only successes meanwhile, and have less than half as many open. Each such
+//   timeout counts, because each stream has waited in vain.
 // - A probe has passed at its first message, or after a second without a failure.
 //
 // A state machine without threads or a clock. A turn is Position::calls, which each new stream raises.
@@ -32,7 +35,7 @@ class StreamHealth {
   // kBound: by Hash or LocalFirst. kLater: the first choice could not take the stream.
   enum class Choice { kBound, kFirst, kLater };
   // kAnswered: with an error that is no failure of the peer, such as kNotFound.
-  enum class End { kSucceeded, kAnswered, kCancelled, kFailed, kTimedOut };
+  enum class End { kSucceeded, kAnswered, kCancelled, kFailed, kExhausted, kTimedOut };
   struct Stream {
     uint64_t turn = 0;
     uint32_t period = 0;
@@ -59,6 +62,7 @@ class StreamHealth {
     uint32_t open = 0;
     bool last_succeeded = true;
     uint64_t success_turn = 0;  // the latest; 0: none
+    TimePoint succeeded_at = TimePoint::min();
     // The latest turn at which one ended without success, or at which the peer was absent.
     uint64_t unserved_turn = 0;
   };
@@ -75,6 +79,7 @@ class StreamHealth {
   absl::flat_hash_map<uint16_t, History> histories_;  // by handler
   uint64_t probe_turn_ = 0;                           // 0: no probe is in flight
   TimePoint probe_began_;
+  uint64_t failure_turn_ = 0;  // of the latest failure that has counted
 };
 
 }  // namespace grid::internal

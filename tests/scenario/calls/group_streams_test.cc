@@ -165,6 +165,23 @@ TEST_F(GroupStreamsTest, OtherErrorsCancellationsAndDrainsAreNoFailures) {
   EXPECT_EQ(group_->Stats().skipped, 0u);
 }
 
+TEST_F(GroupStreamsTest, WatchesStaySpreadAfterOneErrorHasEndedThoseOfAPeer) {
+  Streams(group_->Any(), 30);
+  replicas_[1].keeps = true;
+  Streams(group_->Any(), 30, milliseconds(10), kWatch);
+  for (Download::HandlerStream& stream : kept_) stream.Finish(absl::UnavailableError("new leader"));
+  cluster().RunFor(milliseconds(10));
+  EXPECT_THAT(Streams(group_->Any(), 30, milliseconds(1), kWatch), Each(10));
+}
+
+TEST_F(GroupStreamsTest, AvoidAFullPeerOnlyIfItCompletesNoStreams) {
+  Streams(group_->Any(), 30);
+  replicas_[1].streams_end = absl::ResourceExhaustedError("too many streams");
+  EXPECT_THAT(Streams(group_->Any(), 30), Each(10));
+  cluster().RunFor(seconds(2));
+  EXPECT_EQ(Streams(group_->Any(), 15)[1], 3);
+}
+
 TEST_F(GroupStreamsTest, WatchesThatTimeOutAtEveryPeerStaySpread) {
   // So many of each peer's ten watches get a message, or end with success.
   const std::vector<std::pair<int, bool>> kinds = {{0, false}, {10, false}, {1, false}, {1, true}};

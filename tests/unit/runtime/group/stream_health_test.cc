@@ -5,6 +5,7 @@
 #include <array>
 #include <chrono>
 #include <map>
+#include <utility>
 #include <vector>
 
 namespace grid::internal::stream_health_test {
@@ -89,7 +90,7 @@ class ThreePeers {
 
 constexpr Reply kDownload{End::kSucceeded, 50ms}, kRefusal{End::kFailed, 0ms},
     kNotFound{End::kAnswered, 0ms}, kTimeout{End::kTimedOut, 500ms},
-    kCancellation{End::kCancelled, 500ms};
+    kCancellation{End::kCancelled, 500ms}, kFull{End::kExhausted, 0ms};
 
 TEST(StreamHealthTest, AvoidsOnlyAPeerThatIsWorseThanTheOthers) {
   struct Case {
@@ -107,6 +108,12 @@ TEST(StreamHealthTest, AvoidsOnlyAPeerThatIsWorseThanTheOthers) {
       {"refusals of bound streams", {kRefusal}, {kDownload}, true, Choice::kBound},
       {"refusals at all peers", {kDownload, kRefusal}, {kDownload, kRefusal}, false},
       {"downloads that fail late", {{End::kFailed, 500ms}}, {kDownload}, true},
+      {"a busy peer", {{End::kSucceeded, 0ms}, kFull, kFull, kFull, kFull}, {kDownload}, false},
+      {"a full peer that completes nothing", {kFull}, {kDownload}, true},
+      {"refusals between downloads",
+       {kDownload, kRefusal, kRefusal, kRefusal, kRefusal},
+       {kDownload},
+       true},
       {"a drain", {{End::kFailed, 0ms, false}}, {kDownload}, false},
       {"a hang", {kTimeout}, {kDownload}, true},
       {"a hang of bound streams", {kTimeout}, {kDownload}, false, Choice::kBound},
@@ -126,6 +133,47 @@ TEST(StreamHealthTest, AvoidsOnlyAPeerThatIsWorseThanTheOthers) {
     EXPECT_EQ(accepted < kSteps / 3, one.avoided && one.choice != Choice::kBound) << accepted;
     EXPECT_FALSE(peers.ever_avoided(1) || peers.ever_avoided(2));
   }
+}
+
+// Each peer has served streams, and has none open.
+class StreamEvidenceTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    peers_.Run(10, {kDownload}, {kDownload});
+    peers_.Pass(1s);
+  }
+  // Opens 30 streams of ten handlers at the first peer, and then ends them all.
+  void EndBurst(Choice choice, End end) {
+    std::vector<std::pair<HandlerId, StreamHealth::Stream>> open;
+    for (uint16_t i = 0; i < 30; ++i) {
+      const HandlerId handler{static_cast<uint16_t>(100 + i % 10)};
+      open.emplace_back(handler, peers_.Begin(0, choice, handler));
+    }
+    for (const auto& [handler, stream] : open) peers_.Finish(0, stream, end, true, handler);
+  }
+
+  ThreePeers peers_;
+};
+
+TEST_F(StreamEvidenceTest, FailuresOfStreamsThatWereOpenTogetherCountOnce) {
+  EndBurst(Choice::kFirst, End::kFailed);
+  EndBurst(Choice::kBound, End::kFailed);
+  EXPECT_FALSE(peers_.ever_avoided(0));
+  EndBurst(Choice::kFirst, End::kExhausted);
+  EXPECT_TRUE(peers_.tested().avoided());
+}
+
+TEST_F(StreamEvidenceTest, EachTimeoutAtAHungPeerCounts) {
+  peers_.Run(10, {kTimeout}, {kDownload});
+  peers_.Pass(1s);
+  EXPECT_TRUE(peers_.tested().avoided());
+}
+
+TEST_F(StreamEvidenceTest, BusyPeerIsAvoidedOnceItCompletesNoStreams) {
+  EXPECT_EQ(peers_.Run(190, {kFull}, {kDownload}), 190);
+  EXPECT_FALSE(peers_.ever_avoided(0));
+  peers_.Run(20, {kFull}, {kDownload});
+  EXPECT_TRUE(peers_.tested().avoided());
 }
 
 // The first peer is avoided, and its probe is due.
