@@ -2,8 +2,9 @@
 // could overtake them, so a client does not move while there are any.
 //
 // A call counts while it is in flight. A call that has left, and has ended without a response, is
-// *abandoned*: its handler may run for any time, and no response will come. Its line counts until a later
-// call of that line has succeeded, because the peer runs a line in order. One thread.
+// *abandoned*: its handler may run for any time, and no response will come. Its line counts until the
+// handler has responded to a later call of that line, even with an error, because the peer runs a line in
+// order. A rejection proves nothing, because it does not wait for its line. One thread.
 #ifndef GRID_GRID_MUX_ORDERED_CALLS_H_
 #define GRID_GRID_MUX_ORDERED_CALLS_H_
 
@@ -14,6 +15,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/hash/hash.h"
+#include "handlers/delivery.h"
 #include "handlers/priority.h"
 #include "serialization/subroute_id.h"
 
@@ -21,7 +23,6 @@ namespace grid {
 
 class OrderedCalls {
  public:
-  enum class Outcome : uint8_t { kSucceeded, kFailed, kAbandoned };
   // Bounds the memory. An abandoned call of a further line counts until the session ends.
   static constexpr size_t kMaxLines = 65'536;
 
@@ -31,11 +32,11 @@ class OrderedCalls {
   }
 
   void OnBegin() { ++in_flight_; }
-  // Later calls have greater ids.
-  void OnEnd(uint64_t line, uint64_t id, Outcome outcome) {
+  // Later calls have greater ids. A success is kExecuted.
+  void OnEnd(uint64_t line, uint64_t id, Delivery delivery) {
     --in_flight_;
-    if (outcome == Outcome::kAbandoned) Abandon(line, id);
-    if (outcome != Outcome::kSucceeded || abandoned_.empty()) return;
+    if (delivery == Delivery::kMaybeExecuted) Abandon(line, id);
+    if (delivery != Delivery::kExecuted || abandoned_.empty()) return;
     const auto found = abandoned_.find(line);
     if (found != abandoned_.end() && found->second < id) abandoned_.erase(found);
   }

@@ -497,7 +497,7 @@ class Session {
   void OnDisconnectServerMux(const Message& message);
   void OnCallDeadline(ClientMux* mux);
   void OnRequestDeadline(ServerMux* mux);
-  PendingCall* ForgetCall(ClientMux* mux, OrderedCalls::Outcome outcome);
+  PendingCall* ForgetCall(ClientMux* mux, Delivery delivery);
   void EndCall(ClientMux* mux, const absl::Status& status);
   void SendMuxConnectError(const Message& request, const absl::Status& why,
                            Priority priority = Priority::kDefault,

@@ -39,10 +39,6 @@ constexpr size_t kErrorBytes = 256;
       max_output_bytes, ") plus the largest payload"));
 }
 
-OrderedCalls::Outcome OutcomeOfFailure(bool may_run) {
-  return may_run ? OrderedCalls::Outcome::kAbandoned : OrderedCalls::Outcome::kFailed;
-}
-
 }  // namespace
 
 // --- The caller's end ---
@@ -187,12 +183,12 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   return id;
 }
 
-PendingCall* Session::ForgetCall(ClientMux* mux, OrderedCalls::Outcome outcome) {
+PendingCall* Session::ForgetCall(ClientMux* mux, Delivery delivery) {
   PendingCall* call = mux->call;
   wheel_.Clear(&mux->deadline_timer);
   DropPartsOfCaller(mux->id);
   if (mux->line != 0) [[unlikely]] {
-    ordered_.OnEnd(std::exchange(mux->line, 0), mux->id, outcome);
+    ordered_.OnEnd(std::exchange(mux->line, 0), mux->id, delivery);
     counters_.ordered_requests.Set(ordered_.count());
   }
   calls_.Remove(mux);
@@ -202,8 +198,7 @@ PendingCall* Session::ForgetCall(ClientMux* mux, OrderedCalls::Outcome outcome) 
 
 void Session::EndCall(ClientMux* mux, const absl::Status& status) {
   mux->counted.End(status.code(), now_);
-  const bool may_run = mux->line != 0 && DeliveryOf(status) == Delivery::kMaybeExecuted;
-  host_.OnCallFailed(ForgetCall(mux, OutcomeOfFailure(may_run)), status);
+  host_.OnCallFailed(ForgetCall(mux, DeliveryOf(status)), status);
 }
 
 std::vector<uint64_t> Session::UnfinishedLines() {
@@ -232,9 +227,10 @@ PendingCall* Session::CancelCall(uint64_t mux_id, Delivery* delivery) {
   const bool left = HasLeft(*mux);
   // The peer may hold the first fragments of a large request.
   const bool peer_knows = left || mux->opening.lane != 0;
-  if (delivery != nullptr) *delivery = left ? Delivery::kMaybeExecuted : Delivery::kNotSent;
+  const Delivery reached = left ? Delivery::kMaybeExecuted : Delivery::kNotSent;
+  if (delivery != nullptr) *delivery = reached;
   mux->counted.End(absl::StatusCode::kCancelled, now_);
-  PendingCall* call = ForgetCall(mux, OutcomeOfFailure(left));
+  PendingCall* call = ForgetCall(mux, reached);
   if (peer_knows) {
     SendDisconnect(mux_id, Op::kDisconnectServerMux, absl::OkStatus(), Priority::kControl);
   }
@@ -265,7 +261,7 @@ void Session::OnResponse(const Message& message) {
   }
   mux->counted.AddBytes(CountedCall::Bytes::kOfResponse, BytesIn(message));
   mux->counted.End(absl::StatusCode::kOk, now_);
-  host_.OnReply(ForgetCall(mux, OrderedCalls::Outcome::kSucceeded), message.payload);
+  host_.OnReply(ForgetCall(mux, Delivery::kExecuted), message.payload);
 }
 
 void Session::OnMuxConnectError(const Message& message) {

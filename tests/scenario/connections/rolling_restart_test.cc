@@ -67,6 +67,7 @@ struct Work {
   int server = -1;  // that has started it, or has made a call to the client
   int process = 0;  // of that server
   int starts = 0;
+  absl::Status response = {};  // of the handler of a call
   bool finished = false;
   bool cancelled = false;  // by its caller, or by the end of a drain
   std::optional<absl::Status> result = {};
@@ -179,10 +180,11 @@ class Service {
     work.result = result;
     work.cancelled = work.cancelled || HasReachedItsLimit(work.process);
     if (work.form != Form::kInOrder) return;
-    // A success shows that the earlier calls of the line have ended.
+    // The handler's response shows that the earlier calls of the line have ended.
     std::optional<TimePoint>& abandoned = client(work.client).abandoned;
-    if (result.ok() && abandoned < work.issued) abandoned.reset();
-    if (!result.ok() && DeliveryOf(result) == Delivery::kMaybeExecuted)
+    const Delivery delivery = result.ok() ? Delivery::kExecuted : DeliveryOf(result);
+    if (delivery == Delivery::kExecuted && abandoned < work.issued) abandoned.reset();
+    if (delivery == Delivery::kMaybeExecuted)
       abandoned = std::max(abandoned, std::optional(work.issued));
   }
 
@@ -214,6 +216,7 @@ class Service {
     const auto call = [this, node](int number,
                                    RequestContext&) -> asio::awaitable<absl::StatusOr<int>> {
       co_await Perform(node, number);
+      if (!works_[number].response.ok()) co_return works_[number].response;
       co_return number;
     };
     EXPECT_TRUE(kCall.Register(manager, call).ok());
@@ -719,15 +722,36 @@ TEST_F(DrainingServer, AnAbandonedOrderedCallIsNotOvertaken) {
   }
 }
 
-TEST_F(DrainingServer, ALaterSuccessInTheLineOfAnAbandonedCallLetsTheClientMove) {
+TEST_F(DrainingServer, ALaterResponseInTheLineOfAnAbandonedCallLetsTheClientMove) {
+  for (const absl::Status& response : {absl::OkStatus(), absl::AlreadyExistsError("a duplicate")}) {
+    SCOPED_TRACE(response.ToString());
+    Make({});
+    Connect();
+    Write(seconds(2), seconds(1));
+    Work& next = Write(seconds(1));
+    next.response = response;
+    cluster().RunFor(seconds(5));
+    ASSERT_EQ(next.result.value().code(), response.code());
+    Drain();
+    EXPECT_TRUE(Moves());
+  }
+}
+
+TEST_F(DrainingServer, ALaterRejectionInTheLineOfAnAbandonedCallKeepsTheClient) {
   Make({});
   Connect();
-  Write(seconds(2), seconds(1));
-  const Work& next = Write(seconds(1));
-  cluster().RunFor(seconds(5));
-  ASSERT_EQ(next.result, absl::OkStatus());
+  Write(seconds(30), seconds(1));
+  Run();
+  // This call leaves before the drain's notice arrives, so the server rejects it.
+  testing::Probe<absl::StatusOr<int>> reply;
+  cluster().Stall(3, 0);
+  kOrdered.Call(cluster().manager(3).Connection(kFront), 0, {}, reply.Handler());
   Drain();
-  EXPECT_TRUE(Moves());
+  cluster().Heal(3, 0);
+  Run();
+  ASSERT_EQ(DeliveryOf(reply.value().status()), Delivery::kRejected);
+  ASSERT_TRUE(IsRemote(reply.value().status()));
+  EXPECT_FALSE(Moves());
 }
 
 TEST_F(DrainingServer, AnEarlierSuccessOrOneInAnotherLineDoesNot) {

@@ -8,21 +8,21 @@
 namespace grid {
 namespace {
 
-void EndOrdered(OrderedCalls& calls, uint64_t line, uint64_t id, OrderedCalls::Outcome outcome) {
+void EndOrdered(OrderedCalls& calls, uint64_t line, uint64_t id, Delivery delivery) {
   calls.OnBegin();
-  calls.OnEnd(line, id, outcome);
+  calls.OnEnd(line, id, delivery);
 }
 
-TEST(OrderedCalls, OnlyALaterSuccessInItsLineEndsAnAbandonedCall) {
-  using Outcome = OrderedCalls::Outcome;
+TEST(OrderedCalls, OnlyALaterExecutedCallInItsLineEndsAnAbandonedCall) {
   OrderedCalls calls;
-  EndOrdered(calls, 1, 30, Outcome::kAbandoned);
-  EndOrdered(calls, 1, 10, Outcome::kAbandoned);
-  EndOrdered(calls, 1, 20, Outcome::kSucceeded);
-  EndOrdered(calls, 1, 40, Outcome::kFailed);
-  EndOrdered(calls, 3, 50, Outcome::kSucceeded);
+  EndOrdered(calls, 1, 30, Delivery::kMaybeExecuted);
+  EndOrdered(calls, 1, 10, Delivery::kMaybeExecuted);
+  EndOrdered(calls, 1, 20, Delivery::kExecuted);
+  EndOrdered(calls, 1, 40, Delivery::kRejected);
+  EndOrdered(calls, 1, 45, Delivery::kNotSent);
+  EndOrdered(calls, 3, 50, Delivery::kExecuted);
   EXPECT_EQ(calls.count(), 1u);
-  EndOrdered(calls, 1, 60, Outcome::kSucceeded);
+  EndOrdered(calls, 1, 60, Delivery::kExecuted);
   EXPECT_EQ(calls.count(), 0u);
 }
 
@@ -41,8 +41,7 @@ TEST(OrderedCalls, LinesBeyondTheLimitTakeNoMemory_AndStayInDoubt) {
   OrderedCalls calls;
   for (uint64_t line = 1; line <= kLines; ++line) calls.AddAbandoned(line);
   EXPECT_EQ(calls.count(), OrderedCalls::kMaxLines + 1);
-  for (uint64_t line = 1; line <= kLines; ++line)
-    EndOrdered(calls, line, 1, OrderedCalls::Outcome::kSucceeded);
+  for (uint64_t line = 1; line <= kLines; ++line) EndOrdered(calls, line, 1, Delivery::kExecuted);
   EXPECT_EQ(calls.count(), 1u);
 }
 
