@@ -27,8 +27,6 @@ constexpr std::chrono::seconds kWarnNotDialed{10};
 constexpr int kUnreachablePerPause = 64;
 // For each peer, a node that starts may hold its reverse dials back for this long.
 constexpr std::chrono::milliseconds kStartPerPeer{500};
-// The usual pause is the first one, doubled three times. Beside a draining server it grows to eight times that.
-constexpr unsigned kMostDoublingsBesideDrain = 6;
 
 }  // namespace
 
@@ -112,7 +110,6 @@ class Dialer::Exchange final : public TransportHandler {
       const bool pending = dialer_.context_.options.client &&
                            std::ranges::any_of(dialer_.core_.NamedPeers(), connects);
       if (dialer_.peer_.ShareConnection(answer.id) || pending) return Finish(absl::OkStatus());
-      if (dialer_.beside_) ++dialer_.returned_;
       // The node still has a connection that we have lost.
       if (dialer_.context_.options.client && !under_alias()) dialer_.duplicate_at_ = answer.id;
     }
@@ -285,7 +282,7 @@ void Dialer::Begin(bool worked) {
   const TimePoint now = context_.clock->Now();
   no_listener_ = false;
   if (worked) {
-    in_vain_ = slow_ = returned_ = 0;
+    in_vain_ = slow_ = 0;
     not_before_ = now;
   }
   if (reverse()) {
@@ -313,8 +310,7 @@ void Dialer::Plan() {
   // The end of an attempt in flight plans the next one.
   if (dialling_ != nullptr || exchange_ != nullptr) return;
   TimePoint next = not_before_;
-  if (no_listener_ && peer_.IsInDemand() && (!beside_ || peer_.HasWaiters()))
-    next = std::min(next, started_ + first_pause_);
+  if (no_listener_ && peer_.IsInDemand()) next = std::min(next, started_ + first_pause_);
   if (in_vain_ == 0 && IsJoinerInDemand()) next = created_;
   timer_.Set(std::max(next, context_.clock->Now()));
 }
@@ -342,12 +338,6 @@ bool Dialer::LeavesDialToPeer(TimePoint now) const {
          core_.mesh().last_connected.load() > now - context_.options.timeouts.redial_min;
 }
 
-bool Dialer::DelaysMove(TimePoint now) const {
-  if (peer_.HasOrderedCalls()) return true;
-  if (returned_ == 0 || peer_.HasWaiters()) return false;
-  return now < started_ + first_pause_ * (1 << std::min(returned_ - 1, kMostDoublingsBesideDrain));
-}
-
 void Dialer::Attempt() {
   // A program may go on with its io_context in a forked child: the name is the parent's.
   if (core_.Inherited()) return;
@@ -355,8 +345,8 @@ void Dialer::Attempt() {
   const bool connected = peer_.state() == ConnectionState::kConnected;
   if (purpose_ == Purpose::kConnect && connected) {
     if (!peer_.SeeksSuccessor()) return unreachable_.Set(false);
-    // Look again soon, because an event for the end of the delay would cost each call.
-    if (DelaysMove(context_.clock->Now()))
+    // Look again soon, because an event at the end of ordered calls would cost each of them.
+    if (peer_.HasOrderedCalls())
       return timer_.Set(context_.clock->Now() +
                         Duration(context_.options.timeouts.redial_min) / 16);
   }

@@ -8,8 +8,8 @@
 // nothing. While the program's calls need such a host, extra attempts keep the pace of the first pause.
 // They do not move the regular attempts, by which retries count.
 //
-// Beside a draining server, attempts that reach that server again cost it a handshake. Their pauses grow
-// further, unless a call waits. Extra attempts need a waiting call too, because a drain may close the port early.
+// The same pauses apply beside a draining server. Calls that do not wait fail until an attempt reaches
+// its successor, so a longer pause would be a longer outage.
 //
 // Owned by its Peer. Every function must be called on the home loop of the Peer.
 #ifndef GRID_GRID_RUNTIME_MANAGER_DIALER_H_
@@ -81,7 +81,6 @@ class Dialer {
   Duration HandshakeTimeout() const;
   bool IsJoinerInDemand() const;
   bool LeavesDialToPeer(TimePoint now) const;
-  bool DelaysMove(TimePoint now) const;
   void OnDialled(uint64_t attempt, DialResult result);
   void Failed(const absl::Status& why);
 
@@ -100,9 +99,8 @@ class Dialer {
   TimePoint started_;  // the last attempt
   unsigned slow_ = 0;  // attempts in a row that have timed out in their handshake
   Share unreachable_, first_dial_;
-  uint64_t attempt_ = 0;   // a late result of an earlier one is dropped
-  unsigned in_vain_ = 0;   // attempts since a connection that has worked
-  unsigned returned_ = 0;  // of those, the attempts that have led back to a draining process
+  uint64_t attempt_ = 0;  // a late result of an earlier one is dropped
+  unsigned in_vain_ = 0;  // attempts since a connection that has worked
   // The process that has refused us as a duplicate. The next attempt shares its link, or states `only`.
   std::optional<InstanceId> duplicate_at_;
   std::optional<TimePoint> expected_by_;     // when the peer should have dialed

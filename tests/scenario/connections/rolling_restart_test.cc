@@ -33,6 +33,8 @@ constexpr char kFront[] = "http://service:9000";
 constexpr SingleHandler<int, int> kCall{HandlerId{20}};
 constexpr SingleHandler<int, int> kOrdered{HandlerId{21}.Ordered()};
 constexpr StreamHandler<int, int, int> kJob{HandlerId{22}};
+// It responds at once, and belongs to no Work.
+constexpr SingleHandler<int, int> kProbe{HandlerId{24}};
 
 // Listens on the node's own machine whatever its name is, and reports each dial.
 class MachineNetwork final : public Network {
@@ -222,6 +224,8 @@ class Service {
     EXPECT_TRUE(kCall.Register(manager, call).ok());
     if (node >= servers()) return SetUpClient(client(node), manager);
     EXPECT_TRUE(kOrdered.Register(manager, call).ok());
+    const auto echo = [](const int& number) { return number; };
+    EXPECT_TRUE(kProbe.Register(manager, echo, {.run_on = RunOn::kIoThread}).ok());
     const auto job = [this, node](int number, auto&,
                                   RequestContext&) -> asio::awaitable<absl::Status> {
       co_await Perform(node, number);
@@ -615,6 +619,21 @@ class DrainingServer : public ::testing::Test {
   Work& Write(Duration takes, milliseconds timeout = {}) {
     return service_->Issue(Form::kInOrder, 3, takes, kFront, timeout);
   }
+  // Makes a call every 50 ms that neither waits nor retries.
+  bool PlainCallSucceedsWithin(Duration time) {
+    for (const TimePoint end = cluster().Now() + time; cluster().Now() <= end;) {
+      testing::Probe<absl::StatusOr<int>> reply;
+      kProbe.Call(cluster().manager(3).Connection(kFront), 0, {}, reply.Handler());
+      cluster().RunFor(milliseconds(50));
+      if (reply.value().ok()) return true;
+    }
+    return false;
+  }
+  void FailCallsFor(Duration time) { EXPECT_FALSE(PlainCallSucceedsWithin(time)); }
+  // Returns right after that dial, when the next one is farthest away.
+  void FailCallsUntilADial() {
+    for (const uint64_t before = dials(); dials() == before;) FailCallsFor(Duration(0));
+  }
   uint64_t dials() { return service_->client(3).dials_while_connected; }
   testing::Cluster& cluster() { return service_->cluster(); }
 
@@ -776,48 +795,41 @@ TEST_F(DrainingServer, AnOrderedCallThatWasNotSentDoesNotKeepTheClient) {
   EXPECT_TRUE(Moves());
 }
 
-TEST_F(DrainingServer, DialsThatLeadBackToItSlowDown_UntilACallWaitsOrTheConnectionEnds) {
-  for (const bool waits : {false, true}) {
-    Make({});
-    service_->Start(3);
-    Run();
-    Drain();
-    const Connection server = cluster().manager(3).Connection(kFront);
-    const auto fail_calls_for = [&](Duration time) {
-      for (const TimePoint end = cluster().Now() + time; cluster().Now() < end;) {
-        kCall.Call(server, 0, {},
-                   [](const absl::StatusOr<int>& reply) { EXPECT_FALSE(reply.ok()); });
-        cluster().RunFor(milliseconds(100));
-      }
-    };
-    fail_calls_for(seconds(30));
-    EXPECT_LE(dials(), 10u);
-    // Begin right after a dial, when the next one is farthest away.
-    for (const uint64_t before = dials(); dials() == before;) fail_calls_for(milliseconds(100));
-    service_->Balance({1});
-    if (waits) {
-      EXPECT_TRUE(Moves());
-    } else {
-      cluster().Stop(0);
-      cluster().RunFor(milliseconds(100));
-      EXPECT_EQ(server.state(), ConnectionState::kConnected);
-    }
-  }
+TEST_F(DrainingServer, DialsThatLeadBackToItKeepTheUsualPauses) {
+  Make({});
+  service_->Start(3);
+  Run();
+  Drain();
+  FailCallsFor(seconds(30));
+  EXPECT_LE(dials(), 4u + seconds(30) / Timeouts().redial_min);
+  FailCallsUntilADial();
+  service_->Balance({1});
+  EXPECT_TRUE(PlainCallSucceedsWithin(Timeouts().redial_max));
 }
 
-TEST_F(DrainingServer, DialsToItsClosedPortKeepTheUsualPauses) {
+TEST_F(DrainingServer, TheEndOfItsConnectionEndsThePause) {
+  Make({});
+  service_->Start(3);
+  Run();
+  Drain();
+  FailCallsFor(seconds(10));
+  FailCallsUntilADial();
+  service_->Balance({1});
+  cluster().Stop(0);
+  cluster().RunFor(milliseconds(100));
+  EXPECT_EQ(cluster().manager(3).Connection(kFront).state(), ConnectionState::kConnected);
+}
+
+TEST_F(DrainingServer, DialsToAClosedPortKeepThePaceOfTheFirstPause) {
   Make({}, {.drain_delay = seconds(1)});
   service_->Start(3);
   Run();
   Drain();
-  const Connection server = cluster().manager(3).Connection(kFront);
-  for (int i = 0; i < 100; ++i) {
-    kCall.Call(server, 0, {}, [](const absl::StatusOr<int>& reply) { EXPECT_FALSE(reply.ok()); });
-    cluster().RunFor(milliseconds(100));
-  }
-  EXPECT_LE(dials(), 15u);
+  FailCallsFor(seconds(10));
+  EXPECT_LE(dials(), 4u + 8 * (seconds(10) / Timeouts().redial_min));
+  FailCallsUntilADial();
   service_->Balance({1});
-  EXPECT_TRUE(Moves());
+  EXPECT_TRUE(PlainCallSucceedsWithin(Timeouts().redial_max / 4));
 }
 
 TEST_F(DrainingServer, AnIdleClientDialsOnce_AtTheFirstNoticeOfANode) {
