@@ -7,8 +7,9 @@
 // With a handler's context, the function shares the threads like a call to that handler and subroute, so
 // a hung disk leaves threads for the others. It is not counted as a call, and the call's limits, line,
 // deadline, cancellation and removal do not apply to it. All functions without a context share the
-// threads of one handler. While a stream handler's functions hang, and too many of them belong to
-// streams that have ended, it rejects new streams on that subroute (grid/docs/overload.md).
+// threads of one handler. While a stream handler's functions hang, further ones wait for a thread, and
+// too many belong to streams that have ended, it rejects new streams on that subroute
+// (grid/docs/overload.md).
 //
 // The function returns nothing, a value, an absl::Status or an absl::StatusOr. The result is an
 // absl::Status for the first and the third, otherwise an absl::StatusOr. An exception becomes

@@ -18,8 +18,14 @@ void StreamWork::Record(Share& stream, Event event, TimePoint now) {
   if (event == Event::kSubmitted) ++stream.unfinished;
   if (event == Event::kFinished || event == Event::kRejected)
     internal::Deduct(stream.unfinished, 1);
-  if (event == Event::kFinished) route.progress = now;
   if (event == Event::kAbandoned) stream.abandoned = true;
+
+  if (event == Event::kSubmitted && route.waiting++ == 0) route.progress = now;
+  if (event == Event::kStarted || event == Event::kRejected) internal::Deduct(route.waiting, 1);
+  // Count a start as progress, because a burst of healthy streams waits while the pool grows. If the
+  // stream is abandoned by then, the pool grows too slowly to bound the memory.
+  if (event == Event::kFinished || (event == Event::kStarted && !stream.abandoned))
+    route.progress = now;
 
   route.unfinished += stream.unfinished;
   if (stream.abandoned) {
@@ -36,7 +42,8 @@ bool StreamWork::IsStuck(const HandlerEntry& route, TimePoint now) const {
   const auto found = routes_.find(&route);
   if (found == routes_.end()) return false;
   const Route& work = found->second;
-  return now - work.progress >= kStuckAfter && work.abandoned_bytes > most_bytes_;
+  return work.waiting > 0 && now - work.progress >= kStuckAfter &&
+         work.abandoned_bytes > most_bytes_;
 }
 
 }  // namespace grid

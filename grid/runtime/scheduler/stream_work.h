@@ -2,7 +2,10 @@
 //
 // Such a function is never dropped, and its coroutine keeps the stream's last message for it, outside
 // the memory budget. At a hung disk, each upload that its caller abandons would add one. So a route
-// rejects new streams while it finishes no function, and abandoned streams keep too many bytes.
+// rejects new streams while its functions wait for threads without progress, and abandoned streams keep
+// too many bytes. A route that still gets threads rejects nothing, because it may serve healthy disks too.
+//
+// The waits are observed instead of counting threads, whose number is unknown with a worker_executor.
 //
 // A state machine that takes the time as an argument. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_STREAM_WORK_H_
@@ -32,12 +35,12 @@ class StreamWork {
     size_t counted_bytes = 0;  // of its route
     bool abandoned = false;
   };
-  enum class Event { kSubmitted, kFinished, kRejected, kAbandoned };
+  enum class Event { kSubmitted, kStarted, kFinished, kRejected, kAbandoned };
 
   explicit StreamWork(size_t max_buffered_bytes) : most_bytes_(max_buffered_bytes / 2) {}
 
-  // A function is submitted, and then either finishes or is rejected. A stream is abandoned
-  // if it ends before its handler does.
+  // A function is submitted, and then either starts and finishes, or is rejected. A stream is
+  // abandoned if it ends before its handler does.
   void Record(Share& stream, Event event, TimePoint now);
   // Without the lock. False: no route is stuck.
   bool AnyIsAbandoned() const { return abandoned_.load(std::memory_order_relaxed) > 0; }
@@ -46,8 +49,9 @@ class StreamWork {
 
  private:
   struct Route {
-    TimePoint progress;  // the later of its last finish and its oldest unfinished submission
+    TimePoint progress;  // the last one, or the time since which functions have been waiting
     size_t unfinished = 0;
+    size_t waiting = 0;  // of those, the functions that have not started
     size_t abandoned_bytes = 0;
   };
 

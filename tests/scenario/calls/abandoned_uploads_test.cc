@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include <boost/asio/io_context.hpp>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -42,7 +43,10 @@ class AbandonedUploadsTest : public ScenarioTest {
     for (;;) {
       const auto message = co_await stream.Read();
       if (!message.ok() || !message->has_value()) co_return message.status();
-      const auto write = [this] { ++written_; };
+      const auto write = [this] {
+        ++written_;
+        during_write_();
+      };
       ++submitted_;
       const absl::Status status = co_await RunOnWorker(cluster().manager(1), context, write);
       if (!status.ok()) co_return status;
@@ -65,6 +69,7 @@ class AbandonedUploadsTest : public ScenarioTest {
   }
 
   asio::io_context workers_;
+  std::function<void()> during_write_ = [] {};
   size_t submitted_ = 0, written_ = 0;
 };
 
@@ -78,6 +83,26 @@ TEST_F(AbandonedUploadsTest, HungDiskRejectsNewStreamsUntilAFunctionFinishes) {
   EXPECT_TRUE(absl::IsCancelled(Abandon("b")));
   RunWorkers(2);
   EXPECT_TRUE(absl::IsCancelled(Abandon("a")));
+}
+
+// A write hangs by running the rest of the test, so each nested write stands for one more thread.
+TEST_F(AbandonedUploadsTest, HungDiskRejectsNothingWhileTheExecutorHasThreads) {
+  constexpr size_t kThreads = kBudget / kMessage;
+  absl::Status end;
+  const auto upload_on_new_thread = [&] {
+    cluster().RunFor(seconds(1));
+    EXPECT_TRUE(absl::IsCancelled(Abandon("a"))) << written_;
+    workers_.poll_one();
+  };
+  during_write_ = [&] {
+    if (written_ < kThreads) return upload_on_new_thread();
+    for (int i = 0; i < 10; ++i) end = Abandon("a");
+  };
+  upload_on_new_thread();
+  during_write_ = [] {};
+  EXPECT_EQ(written_, kThreads);
+  EXPECT_TRUE(IsOverload(end)) << end;
+  EXPECT_LE(submitted_, kThreads + 5);  // one every 25 ms, until a function has waited for 100 ms
 }
 
 TEST_F(AbandonedUploadsTest, DiskThatFallsBehindRejectsNothing) {

@@ -28,7 +28,11 @@ class StreamWorkTest : public ::testing::Test {
       if (abandoned) work_.Record(stream, kAbandoned, now_);
     }
   }
-  void Run(StreamWork::Share& stream) { work_.Record(stream, kFinished, now_); }
+  void Start(StreamWork::Share& stream) { work_.Record(stream, kStarted, now_); }
+  void Run(StreamWork::Share& stream) {
+    Start(stream);
+    work_.Record(stream, kFinished, now_);
+  }
   bool IsStuckAfter(Duration time) {
     now_ += time;
     return work_.AnyIsAbandoned() && work_.IsStuck(*route_, now_);
@@ -69,6 +73,31 @@ TEST_F(StreamWorkTest, FinishIsProgress_ButARejectionIsNot) {
   }
   now_ += 90ms;
   work_.Record(streams_.back(), kRejected, now_);
+  EXPECT_TRUE(IsStuckAfter(10ms));
+}
+
+TEST_F(StreamWorkTest, HungFunctionsRejectNothingUntilAnotherWaitsForAThread) {
+  Submit(100, kBudget, /*abandoned=*/true);
+  for (StreamWork::Share& stream : streams_) Start(stream);
+  EXPECT_FALSE(IsStuckAfter(1h));
+  Submit(1, 0, /*abandoned=*/false);
+  EXPECT_FALSE(IsStuckAfter(99ms));
+  Submit(1, 0, /*abandoned=*/false);
+  EXPECT_TRUE(IsStuckAfter(1ms));
+  Start(streams_[100]);
+  work_.Record(streams_[101], kRejected, now_);
+  EXPECT_FALSE(IsStuckAfter(1h));
+}
+
+TEST_F(StreamWorkTest, StartIsProgressOnlyForAnOpenStream) {
+  Submit(2, kBudget, /*abandoned=*/true);
+  Submit(10, kBudget, /*abandoned=*/false);
+  for (size_t i = 2; i < 10; ++i) {
+    ASSERT_FALSE(IsStuckAfter(90ms));
+    Start(streams_[i]);
+  }
+  now_ += 90ms;
+  Start(streams_[0]);
   EXPECT_TRUE(IsStuckAfter(10ms));
 }
 
