@@ -1,5 +1,6 @@
 #include "grid/transport/certificates.h"
 
+#include <openssl/err.h>
 #include <openssl/x509.h>
 #include <openssl/x509_vfy.h>
 
@@ -48,6 +49,23 @@ absl::StatusOr<TextFile> ReadFileOf(std::string_view option, const std::string& 
   return file;
 }
 
+// OpenSSL caches a certificate's extensions at its first use, and two threads may race there. So fill
+// the caches before a context is shared. A faulty certificate fails later, in the handshake that needs it.
+void FillCaches(STACK_OF(X509) * certificates) {
+  for (int i = 0; i < sk_X509_num(certificates); ++i)
+    X509_check_purpose(sk_X509_value(certificates, i), -1, 0);
+  ERR_clear_error();
+}
+
+// Returns the number of certificates. Those of the system's folder are missing: OpenSSL loads them on demand.
+int FillCaches(X509_STORE* store) {
+  STACK_OF(X509)* const trusted = X509_STORE_get1_all_certs(store);
+  FillCaches(trusted);
+  const int count = sk_X509_num(trusted);
+  sk_X509_pop_free(trusted, X509_free);
+  return count;
+}
+
 // Read once for the whole process, by whoever first needs them: that takes 30 ms and 1 MB.
 X509_STORE* SystemAuthorities() {
   static X509_STORE* const authorities = [] {
@@ -56,6 +74,7 @@ X509_STORE* SystemAuthorities() {
       X509_STORE_free(store);
       store = nullptr;
     }
+    if (store != nullptr) FillCaches(store);
     return store;
   }();
   return authorities;
@@ -73,10 +92,7 @@ absl::Status Trust(ssl::context& context, const TextFile* authorities, const std
   X509_STORE* const store = SSL_CTX_get_cert_store(context.native_handle());
   // An issuing CA is trusted without its root, whose other CAs then stay outside.
   X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
-  STACK_OF(X509)* const trusted = X509_STORE_get1_all_certs(store);
-  const int count = sk_X509_num(trusted);
-  sk_X509_pop_free(trusted, X509_free);
-  if (count <= 0) {
+  if (const int count = FillCaches(store); count <= 0) {
     return FileError("ca_file", path, "there is no certificate in it (PEM)");
   }
   return ec ? FileError("ca_file", path, ec.message()) : absl::OkStatus();
@@ -98,6 +114,9 @@ absl::Status UseOwn(ssl::context& context, const TlsOptions& options, const Text
     return FileError("certificate_file", options.certificate_file,
                      absl::StrCat("there is no whole certificate in it (", ec.message(), ")"));
   }
+  STACK_OF(X509)* chain = nullptr;
+  SSL_CTX_get_extra_chain_certs(context.native_handle(), &chain);
+  FillCaches(chain);
   context.use_private_key(asio::buffer(key.text), ssl::context::pem, ec);
   if (ec && *asked) {
     return FileError("key_file", options.key_file,

@@ -3,6 +3,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <openssl/x509v3.h>
 
 #include <cstdlib>
 #include <filesystem>
@@ -132,6 +133,52 @@ TEST_F(CertificatesTest, ARenewalMayGainAnIntermediate_ButNotLoseIt) {
   clock_->Advance(seconds(1));
   EXPECT_EQ((*opened)->Report().of_another_ca, "");
   EXPECT_THAT((*opened)->Report().files->Check().fault.ToString(), HasSubstr("is not certified"));
+}
+
+// The CAs of `context`, trusted or in its own chain, whose extensions OpenSSL has cached. This deletes
+// the extension that makes each a CA, so only an earlier cache can still know it.
+int CountCachedAuthorities(const internal::TlsContext& context) {
+  STACK_OF(X509)* const all =
+      X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context->native_handle()));
+  STACK_OF(X509)* chain = nullptr;
+  SSL_CTX_get_extra_chain_certs(context->native_handle(), &chain);
+  X509_add_certs(all, chain, X509_ADD_FLAG_UP_REF);
+  int cached = 0;
+  for (int i = 0; i < sk_X509_num(all); ++i) {
+    X509* const ca = sk_X509_value(all, i);
+    X509_EXTENSION_free(X509_delete_ext(ca, X509_get_ext_by_NID(ca, NID_basic_constraints, -1)));
+    if ((X509_get_extension_flags(ca) & EXFLAG_CA) != 0) ++cached;
+  }
+  sk_X509_pop_free(all, X509_free);
+  return cached;
+}
+
+TEST_F(CertificatesTest, CachesOfAuthoritiesAreFilledBeforeAnyHandshake_AlsoAtAReload) {
+  TestCertificates issuing("issuing", authority_);
+  const CertificateFiles files = issuing.Issue("node", "DNS:localhost");
+  std::ofstream(files.certificate, std::ios::app) << Read(issuing.ca_file());
+  const Opened opened = Open(files);
+  ASSERT_TRUE(opened.ok()) << opened.status();
+  EXPECT_EQ(CountCachedAuthorities((*opened)->ForDialling().value()), 2);
+  EXPECT_EQ(CountCachedAuthorities((*opened)->ForListening()), 2);
+
+  const TestCertificates added("added");
+  std::ofstream(authority_.ca_file(), std::ios::app) << Read(added.ca_file());
+  clock_->Advance(seconds(1));
+  EXPECT_EQ(CountCachedAuthorities((*opened)->ForDialling().value()), 3);
+  EXPECT_EQ(CountCachedAuthorities((*opened)->ForListening()), 3);
+}
+
+// In a new process, because each reads the system's CAs only once.
+TEST(CertificatesDeathTest, CachesOfTheSystemsAuthoritiesAreFilled) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  const auto count_cached = [] {
+    const TestCertificates system("system");
+    setenv("SSL_CERT_FILE", system.ca_file().c_str(), 1);
+    return CountCachedAuthorities(
+        Certificates::Open({}, RealClock(), nullptr).value()->ForDialling().value());
+  };
+  EXPECT_EXIT(std::_Exit(count_cached()), ::testing::ExitedWithCode(1), "");
 }
 
 TEST_F(CertificatesTest, TheExpiryWarningDependsOnTheLifetime) {
