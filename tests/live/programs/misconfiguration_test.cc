@@ -204,6 +204,17 @@ TEST_F(MisconfigurationTest, HealthFollowsTheAdminPort) {
   EXPECT_THAT(ready.err, HasSubstr("not ready: "));
 }
 
+TEST_F(MisconfigurationTest, HealthTakesTheAddressThatAdminGot) {
+  for (const char* host : {"", "0.0.0.0", "localhost"}) {
+    members_[0].admin = absl::StrCat(host, ":", FreePort());
+    const Arguments health = {kGridctl, "health", members_[0].admin, "--timeout", "1m"};
+    EXPECT_EQ(RunProgram(health).status, 1) << host;
+    Start(0, {}, /*lists_all=*/false);
+    EXPECT_EQ(RunProgram(health).out, "ok\n") << host;
+    members_[0].process = nullptr;
+  }
+}
+
 TEST_F(MisconfigurationTest, AnotherEtcdOrPrefixIsNamed) {
   const EtcdProcess one, other;
   Start(0, {"--directory", "etcd://" + one.address()});
