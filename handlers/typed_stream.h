@@ -7,8 +7,7 @@
 //
 // The rules of Stream (handlers/stream.h) apply: at most one Read and one Write may be pending, and
 // dropping the caller's handle cancels the stream. An awaitable Read or Write refers to this object
-// until it is awaited. If it need not wait, it may complete without yielding the executor; see
-// grid/docs/streams.md.
+// until it is awaited.
 #ifndef GRID_HANDLERS_TYPED_STREAM_H_
 #define GRID_HANDLERS_TYPED_STREAM_H_
 
@@ -18,7 +17,6 @@
 #include <boost/asio/dispatch.hpp>
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <boost/asio/version.hpp>
 #include <chrono>
 #include <functional>
 #include <optional>
@@ -32,22 +30,6 @@
 #include "handlers/typed.h"
 
 namespace grid {
-namespace internal {
-
-// HasYielded(co_await YieldQuery()) is false while a coroutine still runs inside its co_spawn. Asio has no
-// public way to ask that, so with an unknown version every operation yields.
-#if BOOST_ASIO_VERSION < 103600
-using YieldQuery = asio::detail::awaitable_thread_has_context_switched;
-constexpr bool HasYielded(bool switched) { return switched; }
-#elif BOOST_ASIO_VERSION <= 103800
-using YieldQuery = asio::detail::awaitable_thread_is_launching;
-constexpr bool HasYielded(bool launching) { return !launching; }
-#else
-using YieldQuery = asio::this_coro::executor_t;
-inline bool HasYielded(const asio::any_io_executor&) { return false; }
-#endif
-
-}  // namespace internal
 
 // This end writes values of type `Out` and reads values of type `In`; NoPayload: none.
 template <typename Out, typename In>
@@ -62,6 +44,13 @@ class TypedStream {
   explicit TypedStream(Stream* stream, DecodeLimits limits = {})
       : borrowed_(stream), limits_(limits) {}
 
+  // Lets a coroutine on the program's own io_context complete ready reads and writes of this end without
+  // yielding, for about 50 µs or 64 messages at a time, even inside its co_spawn. That applies to Results,
+  // too. Small messages get faster, but other coroutines wait meanwhile, so a queue to one of them can
+  // overflow. It has no effect on a strand, another executor or an I/O thread. Call it while no operation
+  // is pending.
+  void EnableBatching() { batches_reads_ = batches_writes_ = true; }
+
   // Completes with the next value, with nullopt if the other end has finished sending without an
   // error, or with the stream's status if the stream has failed. A message that can't be decoded
   // gives kInvalidArgument, which names the field; the next Read continues after that message.
@@ -69,7 +58,7 @@ class TypedStream {
   template <typename Token = asio::use_awaitable_t<>>
   auto Read(Token&& token = Token()) {
     if constexpr (kAwaits<Token>) {
-      if (reads_on_io_ && raw() && raw().backend_->MayReadAtOnce()) return ReadAtOnce();
+      if (batches_reads_ && raw() && raw().backend_->MayReadAtOnce()) return ReadAtOnce();
     }
     return StartRead(std::forward<Token>(token));
   }
@@ -85,7 +74,7 @@ class TypedStream {
     internal::ScratchBuffer payload;
     absl::Status encoded = payload.Encode(*given);
     if constexpr (kAwaits<Token>) {
-      if (writes_on_io_ && encoded.ok() && raw() &&
+      if (batches_writes_ && encoded.ok() && raw() &&
           raw().backend_->MayWriteAtOnce(payload.payload()))
         return WriteAtOnce(std::move(payload));
     }
@@ -168,8 +157,7 @@ class TypedStream {
   // These two act only when they are awaited, and the operation may no longer be ready by then.
   asio::awaitable<Result> ReadAtOnce() {
     const asio::any_io_executor executor = co_await asio::this_coro::executor;
-    const auto yielded = co_await internal::YieldQuery();
-    if (internal::HasYielded(yielded) && MayGoOn(executor, reads_on_io_)) {
+    if (MayGoOn(executor, batches_reads_)) {
       std::optional<Buffer> message = raw().backend_->TryReadAtOnce();
       if (message.has_value()) co_return Decoded(std::move(message), limits_);
     }
@@ -177,17 +165,15 @@ class TypedStream {
   }
   asio::awaitable<absl::Status> WriteAtOnce(internal::ScratchBuffer payload) {
     const asio::any_io_executor executor = co_await asio::this_coro::executor;
-    const auto yielded = co_await internal::YieldQuery();
-    if (internal::HasYielded(yielded) && MayGoOn(executor, writes_on_io_) &&
-        raw().backend_->TryWriteAtOnce(payload.payload()))
+    if (MayGoOn(executor, batches_writes_) && raw().backend_->TryWriteAtOnce(payload.payload()))
       co_return absl::OkStatus();
     co_return co_await StartWrite(std::move(payload), absl::OkStatus(), asio::use_awaitable_t<>());
   }
-  // Only an io_context shows whether it was stopped. `on_io` spares other executors further attempts.
-  bool MayGoOn(const asio::any_io_executor& executor, bool& on_io) {
+  // Turns batching off on other executors, because only an io_context shows whether it was stopped.
+  bool MayGoOn(const asio::any_io_executor& executor, bool& batches) {
     const asio::io_context* const io = internal::IoContextOf(executor);
-    on_io = io != nullptr;
-    return on_io && !io->stopped() && raw();
+    batches = io != nullptr;
+    return batches && !io->stopped() && raw();
   }
 
   template <typename Callback>
@@ -225,7 +211,7 @@ class TypedStream {
   Stream own_;
   Stream* borrowed_ = nullptr;
   DecodeLimits limits_;
-  bool reads_on_io_ = true, writes_on_io_ = true;  // see MayGoOn
+  bool batches_reads_ = false, batches_writes_ = false;  // two, because two threads may use them
 };
 
 }  // namespace grid

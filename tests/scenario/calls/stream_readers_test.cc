@@ -97,6 +97,7 @@ class StreamReaders : public ScenarioTest, public ::testing::WithParamInterface<
       CancelAt(cancel_at_);
     }
   }
+  int MostWritesWithoutYielding();
   void CancelAt(int count) {
     if (read_ == count) signal_.emit(asio::cancellation_type::terminal);
   }
@@ -129,7 +130,18 @@ TEST_P(StreamReaders, CancelledResultsLeavesTheNextMessageAndGivesItsCredit) {
   Read(1);
 }
 
-TEST_P(StreamReaders, ResultsYieldsAfterItsSlice_AfterASlowCallback_AndAtAStop) {
+TEST_P(StreamReaders, ReadAndResultsYieldForEachMessage) {
+  asio::io_context own;
+  asio::co_spawn(own, AwaitReads(3), asio::detached);
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(NextSlice(own), 1);
+  const auto take = [&](int) { return ++read_ < 6 ? absl::OkStatus() : absl::AbortedError(""); };
+  asio::co_spawn(own, reader().Results(take), asio::detached);
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(NextSlice(own), 1);
+  own.poll();
+}
+
+TEST_P(StreamReaders, BatchedResultsYieldsAfterItsSlice_AfterASlowCallback_AndAtAStop) {
+  reader().EnableBatching();
   asio::io_context own;
   std::function<void()> each = [] {};
   absl::Status status;
@@ -156,6 +168,7 @@ TEST_P(StreamReaders, ResultsYieldsAfterItsSlice_AfterASlowCallback_AndAtAStop) 
 }
 
 TEST_P(StreamReaders, CancellationEndsASlice) {
+  reader().EnableBatching();
   asio::io_context own;
   cancel_at_ = 5;
   asio::co_spawn(own, AwaitReads(20), asio::bind_cancellation_slot(signal_.slot(), asio::detached));
@@ -175,6 +188,7 @@ TEST_P(StreamReaders, NewCoroutineReadsNothingInsideItsSpawn) {
 }
 
 TEST_P(StreamReaders, ReaderOnAStrandYieldsForEachMessage) {
+  reader().EnableBatching();
   asio::io_context own;
   asio::co_spawn(asio::make_strand(own), AwaitReads(3), asio::detached);
   for (int i = 0; i < 3; ++i) EXPECT_EQ(NextSlice(own), 1);
@@ -182,6 +196,7 @@ TEST_P(StreamReaders, ReaderOnAStrandYieldsForEachMessage) {
 }
 
 TEST_P(StreamReaders, ReaderOnTheIoThreadYieldsWithinItsBacklog) {
+  reader().EnableBatching();
   int seen = kWindow;
   RunResults([&] {
     if (read_ == 1) asio::post(cluster().io(), [&] { seen = read_; });
@@ -191,11 +206,13 @@ TEST_P(StreamReaders, ReaderOnTheIoThreadYieldsWithinItsBacklog) {
 }
 
 TEST_P(StreamReaders, ReadThatIsNeverAwaitedTakesNoMessage) {
+  reader().EnableBatching();
   for (int i = 0; i < 5; ++i) (void)reader().Read();
   Read(1);
 }
 
-TEST_P(StreamReaders, AwaitedWritesShareASlice_AndKeepTheirOrderAndTheWindow) {
+// Awaits one write more than the window takes, and checks their order.
+int StreamReaders::MostWritesWithoutYielding() {
   End& other = GetParam() ? *caller_ : *handler_;
   asio::io_context own;
   int sent = 0, longest = 0;
@@ -210,7 +227,6 @@ TEST_P(StreamReaders, AwaitedWritesShareASlice_AndKeepTheirOrderAndTheWindow) {
     longest = std::max(longest, sent - before);
     cluster().Drain();
   }
-  EXPECT_EQ(longest, 65);
   EXPECT_EQ(sent, kWindow);
   int expected = 0;
   const auto read = [&]() -> asio::awaitable<void> {
@@ -221,6 +237,14 @@ TEST_P(StreamReaders, AwaitedWritesShareASlice_AndKeepTheirOrderAndTheWindow) {
   };
   EXPECT_TRUE(cluster().Run(read()));
   own.poll();
+  return longest;
+}
+
+TEST_P(StreamReaders, EachAwaitedWriteYields) { EXPECT_EQ(MostWritesWithoutYielding(), 1); }
+
+TEST_P(StreamReaders, BatchedWritesShareASlice) {
+  reader().EnableBatching();
+  EXPECT_EQ(MostWritesWithoutYielding(), 65);
 }
 
 INSTANTIATE_TEST_SUITE_P(BothEnds, StreamReaders, ::testing::Bool());
