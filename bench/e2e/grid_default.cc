@@ -199,6 +199,7 @@ struct DefaultFlags {
   bool attachment = false;
   bool unchecked = false;
   bool reused = false;
+  bool batched = false;
   bool many_connections = false;
   std::string handler = "echo";
   size_t replicas = 0;
@@ -303,9 +304,11 @@ class DefaultClient final : public Client {
     };
     if (workload_.mode == Mode::kUpload) {
       auto stream = kUpload.Open(manager_.Connection(server_)).value();
+      if (flags_.batched) EnableBatchingIfOffered(stream);
       for (bool more = true; more;) more = count(co_await stream.Write(item));
     } else {
       auto stream = kDownload.Open(manager_.Connection(server_), item).value();
+      if (flags_.batched) EnableBatchingIfOffered(stream);
       for (bool more = true; more;) more = count(StatusOfItem(co_await stream.Read()));
     }
     co_return load.tally();
@@ -370,6 +373,7 @@ class DefaultSystem final : public System {
     run.add_flag("--attachment", flags_.attachment,
                  "echo an attachment and not a string; a put is always an attachment");
     run.add_flag("--reused", flags_.reused, "the listing is a grid::Reused at both ends");
+    run.add_flag("--batched", flags_.batched, "the caller's end of the stream enables batching");
     run.add_flag("--unchecked", flags_.unchecked, "put without the library's checksum");
     run.add_option(
            "--handler", flags_.handler,
@@ -401,6 +405,9 @@ class DefaultSystem final : public System {
     if (flags_.unchecked && !put) return absl::InvalidArgumentError("--unchecked needs --mode put");
     if (flags_.reused && workload.mode != Mode::kList) {
       return absl::InvalidArgumentError("--reused needs --mode list");
+    }
+    if (flags_.batched && workload.mode != Mode::kOneWay && workload.mode != Mode::kUpload) {
+      return absl::InvalidArgumentError("--batched needs --mode oneway or upload");
     }
     if (flags_.handler != "echo" && (workload.mode != Mode::kEcho || flags_.attachment)) {
       return absl::InvalidArgumentError("--handler works only with an echo of a string");

@@ -216,8 +216,9 @@ class BenchTest(unittest.TestCase):
         readme, page = self.page().rename(self.folder / "README.md"), self.page()
         self.bench("--quick", "--only", "items|reused", "--repetitions", "1",
                    "--markdown", str(page), "--readme", str(readme))
-        self.assertEqual([row in readme.read_text() for row in ("items from", "items to", "reused values")],
-                         [True, False, True])
+        rows = ("awaited stream of 200 B items from", "batched stream of 200 B items from", "items to", "reused values")
+        self.assertEqual([row in readme.read_text() for row in rows], [True, True, False, True])
+        self.assertEqual(sum("--batched" in run for run in self.lines("runs")), 2)
 
     def test_reused_listing_has_a_budget_for_the_clients_allocations(self) -> None:
         self.program("bench_default", {"client_allocations": 11_000, "server_allocations": 100_000})

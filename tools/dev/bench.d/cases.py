@@ -53,6 +53,12 @@ def echo_row(title: str, figure: Figure, system: System, inflight: int, size: in
                tuple(echo(peer, inflight, size) for peer in (GRPC, CAPNP, ZMQ, tcp)))
 
 
+def item_rows(way: str, mode: str, in_readme: bool) -> list[Row]:
+    title, peers = f"stream of 200 B items {way} the handler", (loads.items(GRPC, mode),)
+    return [Row(f"an awaited {title}", ITEMS, loads.items(GRID, mode), peers, in_readme),
+            Row(f"a batched {title}", ITEMS, loads.items(loads.BATCHED, mode), peers, in_readme)]
+
+
 # The points of the plot of throughput against size, by size.
 BY_SIZE = {
     512: echo_row("512 B, 256 in flight", RATE, GRID, 256, 512),
@@ -78,9 +84,8 @@ HEADLINE = [
     Row("a handler that waits 5 ms, 256 in flight", RATE, loads.sleeping(GRID), (loads.sleeping(GRPC),),
         in_readme=True),
     Row("a handler that holds one lock for 1 ms, 256 in flight", RATE, loads.locking()),
-    *(Row(f"an awaited stream of 200 B items {way} the handler", ITEMS, loads.items(GRID, mode),
-          (loads.items(GRPC, mode),), in_readme=way == "from")
-      for way, mode in (("from", "oneway"), ("to", "upload"))),
+    *item_rows("from", "oneway", in_readme=True),
+    *item_rows("to", "upload", in_readme=False),
     featured(Row("a listing of 100 structs, 8 in flight", RATE, LISTING, (loads.listing(GRPC),))),
     featured(Row("that listing with reused values", RATE, REUSED_LISTING)),
     Row("a 1 MiB string to a quorum of 3, 4 in flight", RATE, loads.quorum()),

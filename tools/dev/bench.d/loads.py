@@ -30,6 +30,7 @@ BLOCKING = System("grid", "bench_default", ("--caller", "blocking"))
 ATTACHED = System("grid attachments", "bench_default", ("--attachment",))
 UNCHECKED = System("grid unchecked", "bench_default", ("--unchecked",))
 REUSED = System("grid reused", "bench_default", ("--reused",))
+BATCHED = System("grid batched", "bench_default", ("--batched",))
 BESIDE_SMALL = System("grid beside small calls", "bench_default", ("--small-calls-every", "2ms"))
 
 # Other forms, which bench/README.md defines.

@@ -38,11 +38,16 @@ class Target:
 NOISE = 0.1
 INSTRUCTION_NOISE = 0.01
 
+# The rates that have a bound of their own against a release. In 0.10.0 every awaited stream was batched.
+SHARES = {"0.10.0": {loads.items(system, mode): share for mode in ("oneway", "upload")
+                     for system, share in ((GRID, 0.58), (loads.BATCHED, 0.95))}}
+
 
 def no_worse_than_release(row: cases.Row) -> Target:
     figure = row.figure
-    return Target(f"{figure.noun} vs release", row.grid, of_release(row.grid), figure.key,
-                  1 + NOISE if figure.less_is_better else 1 - NOISE, at_least=not figure.less_is_better)
+    bound = 1 + NOISE if figure.less_is_better else SHARES.get(release.VERSION, {}).get(row.grid, 1 - NOISE)
+    return Target(f"{figure.noun} vs release", row.grid, of_release(row.grid), figure.key, bound,
+                  at_least=not figure.less_is_better)
 
 
 def cost_vs_release(noun: str, case: Case, bound: float) -> Target:
@@ -50,7 +55,7 @@ def cost_vs_release(noun: str, case: Case, bound: float) -> Target:
 
 
 # The rates that must be a multiple of a release's, for as long as that release is the reference.
-GAINS = {"0.9.0": {loads.items(GRID, "oneway"): 2.2, cases.REUSED_LISTING: 1.8}}
+GAINS = {"0.9.0": {loads.items(loads.BATCHED, "oneway"): 2.2, cases.REUSED_LISTING: 1.8}}
 
 HEADLINE = [
     *(cost_vs_release("instructions", loads.codec(shape), 1 + INSTRUCTION_NOISE) for shape in cases.SHAPES),
