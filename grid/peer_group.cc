@@ -397,6 +397,11 @@ absl::StatusOr<internal::UploadHandle> PeerGroup::StartUpload(
   absl::Status refusal = ResolveQuorumTargets(to_, requests.targets);
   if (!requests.encoded.ok())
     refusal.Update(NotSent(internal::PayloadError("payload", requests.encoded)));
+  if (options.idle_timeout.count() != 0) {
+    refusal.Update(NotSent(
+        absl::InvalidArgumentError("an upload to a quorum can't have an idle_timeout: set its "
+                                   "timeout, or use WithTimeout around Write and Finish")));
+  }
   internal::GroupView hosts;
   for (const internal::RawPeerRequest& target : requests.targets) hosts.push_back(target.peer);
   const std::vector<ChosenPeer> peers =

@@ -390,7 +390,7 @@ class PeerGroup {
   // Quorum; `answered_by` is not used.
   //
   // It does not wait for the peers, so Write and Finish report their failures. It fails at once, not
-  // sent, if the payload can't be encoded or `quorum.count` exceeds the peers.
+  // sent, if the payload can't be encoded, `quorum.count` exceeds the peers, or `idle_timeout` is set.
   template <typename Payload, typename Req, typename Resp>
   auto OpenQuorum(const StreamHandler<Payload, Req, Resp>& handler,
                   const std::type_identity_t<Payload>& payload, QuorumOptions quorum = {},

@@ -102,6 +102,9 @@ struct StreamOptions {
   ParentCall parent = {};
   // If not null, it is set to the name of the stream's peer before OpenStream returns.
   std::string* answered_by = nullptr;
+  // Ends the stream with kDeadlineExceeded once the caller's reads have waited this long in total, also
+  // for the connection. Each message or fragment from the peer restarts it. 0: none; at most 49 days.
+  std::chrono::milliseconds idle_timeout{0};
 
   CallMeta meta() const { return {trace, metadata, trace_state}; }
 };

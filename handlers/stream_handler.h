@@ -60,6 +60,7 @@ struct OpenOptions {
   Inheritance::TimePoint deadline = Inheritance::TimePoint::max();
   ParentCall parent = {};
   std::string* answered_by = nullptr;
+  std::chrono::milliseconds idle_timeout{0};  // for the handler's next message; 0: none
 };
 
 template <typename Payload, typename Req, typename Resp>
@@ -216,7 +217,8 @@ class StreamHandler {
             .trace_state = options.trace_state,
             .deadline = options.deadline,
             .parent = options.parent,
-            .answered_by = options.answered_by};
+            .answered_by = options.answered_by,
+            .idle_timeout = options.idle_timeout};
   }
 
   template <typename Function>

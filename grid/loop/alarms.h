@@ -31,8 +31,9 @@ class Alarms final : public std::enable_shared_from_this<Alarms> {
   // Once closed, `fire` is dropped.
   Id At(TimePoint at, absl::AnyInvocable<void()> fire);
   Id After(Duration delay, absl::AnyInvocable<void()> fire) {
-    return At(clock_->Now() + delay, std::move(fire));
+    return At(Now() + delay, std::move(fire));
   }
+  TimePoint Now() const { return clock_->Now(); }
   // The function may be running still. No effect when it has run.
   void Cancel(const Id& id);
   // Drops all of them.

@@ -216,7 +216,9 @@ void Session::AwaitMore(Reassembly::Partial* partial) {
       const bool to_handler = partial->op == Op::kMuxClientMsg;
       StreamMux* mux = FindAlive(partial->from.mux_id,
                                  to_handler ? StreamMux::Side::kHandler : StreamMux::Side::kCaller);
-      if (mux != nullptr) mux->last_heard = now_;
+      if (mux == nullptr) return;
+      mux->last_heard = now_;
+      if (mux->on_fragment != nullptr) mux->on_fragment();
       return;
     }
     default:

@@ -17,6 +17,7 @@
 
 #include <cstdint>
 
+#include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
 #include "grid/mux/counted_call.h"
@@ -47,7 +48,8 @@ struct StreamMux {
   uint64_t id = 0;
   CountedCall counted;
   StreamSink* sink = nullptr;
-  ClientMux* slot = nullptr;  // caller's end: its place in the MuxTable
+  ClientMux* slot = nullptr;               // caller's end: its place in the MuxTable
+  absl::AnyInvocable<void()> on_fragment;  // optional; a message has grown, but is still incomplete
 
   TimerNode deadline_timer;
   TimerNode ping_timer;

@@ -86,9 +86,31 @@ void StreamEnd::AfterWait(absl::AnyInvocable<void()> over) {
   Run([over = std::move(over)](StreamEnd&, Session*, StreamMux*) mutable { over(); });
 }
 
-void StreamEnd::BeginCall(HandlerId handler, const ParentCall& parent) {
+void StreamEnd::BeginCall(HandlerId handler, const ParentCall& parent,
+                          std::chrono::milliseconds idle_timeout) {
   name_ = handler.name();
   of_library_ = internal::reserved::Contains(handler);
+  const auto end_if_idle = [idle_timeout](StreamEnd* end) {
+    std::unique_lock lock(end->mutex_);
+    if (end->end_.has_value() || !end->idle_->Check()) return;
+    const bool unopened = end->link_ == nullptr;
+    const absl::Status late =
+        WithDelivery(absl::DeadlineExceededError(
+                         absl::StrCat(unopened ? "there was no connection" : "no message came",
+                                      " within the idle_timeout of ", idle_timeout.count(), " ms")),
+                     unopened ? Delivery::kNotSent : Delivery::kMaybeExecuted);
+    if (unopened) end->SetEnd(late);  // as in Cancel
+    lock.unlock();
+    if (unopened) return end->Fail(late);
+    end->Run([late](StreamEnd& self, Session* session, StreamMux* mux) {
+      if (mux == nullptr) return;
+      session->SetTime(self.CurrentLink()->Now());
+      session->Abort(mux, late);
+    });
+  };
+  if (idle_timeout.count() > 0)
+    idle_ = std::make_unique<StreamIdleTimeout>(idle_timeout, *alarms_,
+                                                internal::IfAlive(this, end_if_idle));
   if (parent) parent_.Start(parent.Get().cancellation, internal::IfAlive(this, &StreamEnd::Cancel));
 }
 
@@ -133,6 +155,12 @@ void StreamEnd::Open(const std::shared_ptr<Link>& link, const OutgoingStream& ou
     return Fail(mux.status());
   }
   mux_ = *mux;
+  if (idle_ != nullptr) {
+    mux_->on_fragment = [this] {
+      std::lock_guard lock(mutex_);
+      idle_->OnFragment();
+    };
+  }
   if (!out.has_input) {
     std::lock_guard lock(mutex_);
     send_closed_ = true;
@@ -325,6 +353,7 @@ void StreamEnd::SetEnd(const absl::Status& status) {
   if (end_.has_value()) return;
   end_ = internal::WithHandlerName(status, name_);
   inbox_.Close(*end_);
+  if (idle_ != nullptr) idle_->OnEnd();
 }
 
 void StreamEnd::End(const absl::Status& status) {

@@ -33,6 +33,7 @@
 #include "grid/mux/session.h"
 #include "grid/runtime/io/activity.h"
 #include "grid/runtime/link/link.h"
+#include "grid/runtime/link/stream_idle_timeout.h"
 #include "grid/runtime/link/stream_inbox.h"
 #include "grid/runtime/link/stream_outbox.h"
 #include "grid/runtime/scheduler/stream_work.h"
@@ -88,8 +89,9 @@ class StreamEnd final : public StreamBackend,
   bool half_closed() const { return half_closed_.load(std::memory_order_acquire); }
 
   // Caller's end, before the object is shared: errors name `handler`, and cancelling `parent`
-  // cancels the stream.
-  void BeginCall(HandlerId handler, const ParentCall& parent);
+  // cancels the stream. `idle_timeout` is that of StreamOptions.
+  void BeginCall(HandlerId handler, const ParentCall& parent,
+                 std::chrono::milliseconds idle_timeout);
   // Caller's end, before the program has the stream: there is no connection to open it on yet.
   void set_waits_for_connection() { waits_for_connection_ = true; }
   // Caller's end: calls `over` once the stream has opened or ended. Any thread.
@@ -269,6 +271,7 @@ class StreamEnd final : public StreamBackend,
   // Caller's end; set by BeginCall.
   std::string_view name_;
   internal::ParentWatch parent_;
+  std::unique_ptr<StreamIdleTimeout> idle_;  // null if off; used with mutex_ held
   bool waits_for_connection_ = false;
   // Handler's end; set before the object is shared.
   std::shared_ptr<const HandlerEntry> entry_;

@@ -46,6 +46,7 @@ void StreamEnd::StartRead(StreamReader reader) {
     if (!taken.has_value()) {
       auto slot = reader.cancellation_slot();
       const uint64_t number = inbox_.Wait(std::move(reader));
+      if (idle_ != nullptr) idle_->OnReadWaits();
       // Under the lock: until it is released nothing completes the reader, whose slot this is.
       if (slot.is_connected()) {
         slot.assign([weak = weak_from_this(), number](asio::cancellation_type) {
@@ -84,6 +85,7 @@ void StreamEnd::EndRead(uint64_t number, const absl::Status& why) {
   {
     std::lock_guard lock(mutex_);
     reader = inbox_.TakeReader(number);
+    if (reader && idle_ != nullptr) idle_->OnReadCancelled();
   }
   if (reader) Later(nullptr, reader.With(why));
 }
@@ -191,6 +193,7 @@ void StreamEnd::Arrive(BytesView payload, bool last) {
   bool fits;
   {
     std::lock_guard lock(mutex_);
+    if (idle_ != nullptr) idle_->OnMessage();
     link = link_.get();
     bytes = link->session().TakePayload();
     if (bytes.is_nil() && inbox_.Join(payload, last)) return;

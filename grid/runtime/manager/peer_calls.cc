@@ -342,6 +342,8 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   if (options.timeout.count() < 0) {
     return WithDelivery(absl::DeadlineExceededError("the timeout is negative"), Delivery::kNotSent);
   }
+  if (options.idle_timeout.count() < 0)
+    return NotSent(absl::DeadlineExceededError("idle_timeout is negative"));
   absl::Status fits = CheckPayload("an initial payload", initial.size());
   if (fits.ok() && is_self()) fits = CheckOwnDrain(handler, subroute, options.parent);
   if (!fits.ok()) return fits;
@@ -362,7 +364,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
 
   auto end = std::make_shared<StreamEnd>(context_.pool, home_, context_.alarms, options.compression,
                                          out.read_pieces, report);
-  end->BeginCall(handler, options.parent);
+  end->BeginCall(handler, options.parent, std::min(options.idle_timeout, kLongestTimeout));
   if (Link* link = LinkHere(); link != nullptr) {
     out.initial = context_.pool->Copy(initial);
     end->Open(link->shared_from_this(), out);

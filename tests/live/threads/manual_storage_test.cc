@@ -205,15 +205,14 @@ asio::awaitable<absl::StatusOr<std::string>> Download(grid::PeerGroup replicas, 
   for (std::vector<std::string> untried = replicas.Peers();;) {
     std::string peer;
     const grid::AnyPeer any = replicas.View(untried)->Any(grid::Routing::LeastOutstanding());
-    auto stream = kFetch.Open(any, {name, object.size()}, {.answered_by = &peer});
+    auto stream =
+        kFetch.Open(any, {name, object.size()}, {.answered_by = &peer, .idle_timeout = 2s});
     if (!stream.ok()) co_return stream.status();
-    absl::Status status;
-    while (status.ok()) {
-      const auto chunk = co_await grid::WithTimeout(2s, stream->Read());
-      if (chunk.ok() && !chunk->has_value()) co_return object;
-      if (chunk.ok()) object += **chunk;
-      status = chunk.status();
-    }
+    const absl::Status status = co_await stream->Results([&](const std::string& chunk) {
+      object += chunk;
+      return absl::OkStatus();
+    });
+    if (status.ok()) co_return object;
     std::erase(untried, peer);
     if (untried.empty()) co_return status;
   }
