@@ -16,6 +16,7 @@
 
 #include <cstddef>
 #include <memory>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -25,14 +26,36 @@
 #include "serialization/internal/messagepack_reuse.h"
 
 namespace grid {
+namespace internal {
+
+template <typename T>
+concept ListsEveryField = (kDefined<T> != Fields::kOther) && kListsAllFields<T>;
+
+// Gives one compile error, which names the cause, if T can't be reused.
+template <typename T>
+constexpr bool CheckReusable() {
+  constexpr bool kIsStruct = kDefined<T> != Fields::kOther;
+  if constexpr (kIsStruct && !std::is_aggregate_v<T>) {
+    static_assert(KeepsMemory<T>,
+                  "grid::Reused needs an aggregate: remove the struct's constructors, private "
+                  "fields and virtual functions");
+  } else if constexpr (kIsStruct && !ListsEveryField<T>) {
+    static_assert(KeepsMemory<T>,
+                  "grid::Reused needs a MSGPACK_DEFINE macro that lists every field of the struct");
+  } else {
+    static_assert(KeepsMemory<T> && &Codec<T>::Decode == &MessagePackCodec<T>::Decode,
+                  "grid::Reused needs the default codec and a type that \"Reuse of values\" in "
+                  "grid/docs/serialization.md lists");
+  }
+  return true;
+}
+
+}  // namespace internal
 
 template <typename T>
 class Reused {
  public:
-  static_assert(
-      internal::KeepsMemory<T> && &Codec<T>::Decode == &MessagePackCodec<T>::Decode,
-      "this type keeps no memory, so use it without grid::Reused; see \"Reuse of values\" in "
-      "grid/docs/serialization.md");
+  static_assert(internal::CheckReusable<T>());
   static constexpr size_t kMaxIdle = 16;
   static constexpr size_t kMaxIdleBytes = size_t{1} << 20;
 
