@@ -10,6 +10,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/internal/topic_filter.h"
 #include "handlers/internal/interceptor_chain.h"
 #include "serialization/bytes.h"
@@ -29,8 +30,11 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
  public:
   using Out = TypedStream<HeardMessage, NoPayload>;
 
-  TopicListener(Out stream, OutcomeReport report)
-      : stream_(std::move(stream)), report_(std::move(report)) {}
+  TopicListener(Out stream, OutcomeReport report, bool confirms)
+      : stream_(std::move(stream)),
+        report_(std::move(report)),
+        confirms_(confirms),
+        writes_(confirms) {}
 
   void Begin(ActorSystem& system, const Name& name, std::string_view filter,
              RequestContext& context) {
@@ -74,6 +78,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
 
   void OnStarted(absl::StatusOr<ActorHandle> started) {
     if (!started.ok()) return End(started.status());
+    if (confirms_) Confirm(*started);
     {
       std::lock_guard lock(mutex_);
       if (!ended_) {
@@ -82,6 +87,15 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
       }
     }
     started->Stop(StopMode::kKill, asio::detached);
+  }
+
+  // `writes_` is set from the start, so that publications wait behind the confirmation.
+  void Confirm(const ActorHandle& subscriber) {
+    const auto known = [self = shared_from_this()](const absl::Status&) {
+      self->stream_.Write({}, [self](const absl::Status& written) { self->OnWritten(written); });
+    };
+    SystemCore::AwaitPublishers(subscriber, /*spends_credit=*/false,
+                                Completion<absl::Status>(known));
   }
 
   void Hear(Letter& letter) {
@@ -152,13 +166,14 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
 
   Out stream_;
   const OutcomeReport report_;
+  const bool confirms_;
   const RequestContext* checked_ = nullptr;  // set for a pattern; valid until `ended_`
   std::mutex mutex_;
   std::optional<ActorHandle> subscriber_ ABSL_GUARDED_BY(mutex_);
   std::deque<HeardMessage> waiting_ ABSL_GUARDED_BY(mutex_);
   size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // of their bodies
   uint64_t missed_ ABSL_GUARDED_BY(mutex_) = 0;
-  bool writes_ ABSL_GUARDED_BY(mutex_) = false;
+  bool writes_ ABSL_GUARDED_BY(mutex_);
   bool in_loop_ ABSL_GUARDED_BY(mutex_) = false;
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;
 };
@@ -209,7 +224,7 @@ absl::Status ServeCluster(Registrar& registrar, std::weak_ptr<ClusterMembership>
         if (!name.ok()) return stream.Finish(name.status());
         const auto report = InterceptInHandler(context, CallAction::kSubscribe, topic.path);
         if (!report.ok()) return stream.Finish(report.status());
-        std::make_shared<TopicListener>(std::move(stream), *report)
+        std::make_shared<TopicListener>(std::move(stream), *report, topic.confirm)
             ->Begin(*system, *name, topic.path, context);
       }));
   return status;

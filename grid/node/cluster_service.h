@@ -45,7 +45,8 @@ struct ClusterReport {
 
 struct HearTopic {
   std::string path = {};
-  MSGPACK_DEFINE_MAP(path);
+  bool confirm = false;  // an empty first message says that the publishers know of the listener
+  MSGPACK_DEFINE_MAP(path, confirm);
 };
 struct HeardMessage {
   std::string type = {};

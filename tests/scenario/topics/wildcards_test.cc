@@ -107,5 +107,27 @@ TEST(WildcardsTest, StreamSubscriberGetsOnlyAllowedTopicsAndDelaysNoPublisher) {
   stream.Cancel();
 }
 
+TEST(WildcardsTest, StreamSubscriberGetsThePublicationRightAfterItsConfirmation) {
+  for (const char* filter : {kTemp, "devices/*/temp"}) {
+    Fleet fleet({.network = Fleet::WithRoundTrip(milliseconds(20))});
+    fleet.WarmUp({kTemp}, kOtherHost);
+    auto stream = internal::kHearTopic
+                      .Open(fleet.simulation.cluster().Peer(kClient, kHost),
+                            {.path = filter, .confirm = true}, {.wait_for_ready = true})
+                      .value();
+    std::vector<std::string> types;
+    const auto read = [&](size_t count) {
+      stream.Read([&](const auto& heard) { types.push_back(heard.value().value().type); });
+      return fleet.simulation.RunUntil([&] { return types.size() == count; }, seconds(10));
+    };
+    ASSERT_TRUE(read(1)) << filter;
+    fleet.Publish(kTemp, kOtherHost);
+    ASSERT_TRUE(read(2)) << filter;
+    EXPECT_THAT(types, ElementsAre("", kLine.name()));
+    stream.Cancel();
+    fleet.Finish();
+  }
+}
+
 }  // namespace
 }  // namespace grid::fleet

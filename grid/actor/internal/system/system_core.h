@@ -58,6 +58,9 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // Resident::AwaitPublishers.
   void StartSubscriber(std::string_view filter, ActorFactory factory, bool spends_credit,
                        Completion<absl::StatusOr<ActorHandle>> completion);
+  // Resident::AwaitPublishers for a subscriber that Start has started.
+  static void AwaitPublishers(const ActorHandle& subscriber, bool spends_credit,
+                              Completion<absl::Status> completion);
   // Holds the name of `box` until that has stopped.
   void Subscribe(const std::shared_ptr<SubscriptionBox>& box, std::string_view filter,
                  const std::vector<std::string>& trusted_callers);
