@@ -2,12 +2,13 @@
 // as JSON. It may use only the public API of release 0.8.0.
 //
 //   soak_cluster version
+//   soak_cluster streams SEED <PLAN       as in group_streams.h
 //   soak_cluster SEED MEMBERS CLIENTS ROUND_TRIP_US WINDOW_BYTES BYTES_PER_SECOND <PLAN
 //
 // SEED is the simulation's. Each line of the plan is a step, in the order of their times. Node 0 is the
 // member that leads the directory at the time 0, and the clients follow the members.
 //
-//   MS call|upload NODE CLASS BYTES PEER...
+//   MS call|upload|download NODE CLASS BYTES PEER...
 //   MS send|publish NODE CLASS BYTES NAME...
 //   MS start|start-shared NODE CLASS 0 NAME[=TOPIC]...    such an actor subscribes itself to TOPIC
 //   MS crash|stop|restart|suspend|resume|reset NODE
@@ -27,6 +28,7 @@
 #include <vector>
 
 #include "absl/strings/str_split.h"
+#include "bench/cluster/group_streams.h"
 #include "bench/cluster/peak_heap.h"
 #include "bench/cluster/traffic.h"
 #include "grid/testing/simulation.h"
@@ -121,6 +123,8 @@ class PlanRunner {
       traffic_.Call(traffic_class, peer(), bytes);
     } else if (verb == "upload") {
       traffic_.Upload(traffic_class, peer(), bytes);
+    } else if (verb == "download") {
+      traffic_.Download(traffic_class, peer(), bytes);
     } else if (verb == "send") {
       traffic_.Send(traffic_class, actors.To(target), bytes);
     } else if (verb == "publish") {
@@ -163,11 +167,13 @@ int main(int argc, char** argv) {
     std::cout << GRID_VERSION << "\n";
     return 0;
   }
+  std::ios::sync_with_stdio(false);
+  if (words.size() == 2 && words[0] == "streams")
+    grid::bench::RunGroupStreams(std::stoull(words[1]), std::cin, std::cout);
   if (words.size() != 6) {
     std::cerr << "soak_cluster: invalid arguments; tools/soak --compare runs this program\n";
     return 2;
   }
-  std::ios::sync_with_stdio(false);
   grid::bench::PlanRunner runner(grid::bench::ParseCluster(words));
   for (std::string line; std::getline(std::cin, line);) runner.RunStep(line);
   runner.Print(std::cout);

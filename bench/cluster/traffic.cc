@@ -4,11 +4,11 @@
 #include <boost/asio/awaitable.hpp>
 #include <chrono>
 #include <memory>
-#include <stdexcept>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "bench/cluster/throw_if_error.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 
@@ -18,23 +18,42 @@ namespace {
 constexpr MessageType<Traffic::Message> kTrafficMessage{"soak.message"};
 constexpr SingleHandler<Traffic::Message, std::string> kTrafficEcho{HandlerId{1}};
 constexpr StreamHandler<Traffic::Message, std::string, NoPayload> kTrafficUpload{HandlerId{2}};
-constexpr size_t kUploadPieceBytes = size_t{256} << 10;
-
-void ThrowIfError(const absl::Status& status) {
-  if (!status.ok()) throw std::runtime_error(status.ToString());
-}
+constexpr StreamHandler<uint64_t, NoPayload, std::string> kTrafficDownload{HandlerId{3}};
+constexpr size_t kPieceBytes = size_t{256} << 10;
 
 asio::awaitable<void> RunUpload(Connection to, Traffic::Message message, size_t bytes,
                                 std::function<void(const absl::Status&)> done) {
   auto stream = kTrafficUpload.Open(to, message);
   absl::Status status = stream.status();
-  const std::string piece(std::min(bytes, kUploadPieceBytes), 'u');
+  const std::string piece(std::min(bytes, kPieceBytes), 'u');
   for (size_t sent = 0; sent < bytes && status.ok(); sent += piece.size())
     status = co_await stream->Write(piece);
   if (status.ok()) {
     stream->CloseSend();
     const auto end = co_await stream->Read();
     status = end.status();
+  }
+  done(status);
+}
+
+asio::awaitable<absl::Status> ServeDownload(const uint64_t& bytes,
+                                            TypedStream<std::string, NoPayload>& stream,
+                                            RequestContext&) {
+  const std::string piece(std::min<size_t>(bytes, kPieceBytes), 'd');
+  absl::Status status;
+  for (size_t sent = 0; sent < bytes && status.ok(); sent += piece.size())
+    status = co_await stream.Write(piece);
+  co_return status;
+}
+
+asio::awaitable<void> RunDownload(Connection from, uint64_t bytes,
+                                  std::function<void(const absl::Status&)> done) {
+  auto stream = kTrafficDownload.Open(from, bytes);
+  absl::Status status = stream.status();
+  while (status.ok()) {
+    const auto piece = co_await stream->Read();
+    status = piece.status();
+    if (piece.ok() && !piece->has_value()) break;
   }
   done(status);
 }
@@ -77,6 +96,7 @@ void Traffic::RegisterHandlers(Manager& manager) {
         Receive(message, "");
         co_return absl::OkStatus();
       }));
+  ThrowIfError(kTrafficDownload.Register(manager, ServeDownload));
 }
 
 KindTable Traffic::Kinds() {
@@ -98,6 +118,10 @@ void Traffic::Call(const std::string& traffic_class, const Connection& to, size_
 void Traffic::Upload(const std::string& traffic_class, const Connection& to, size_t bytes) {
   const auto [message, done] = Begin(traffic_class, 0);
   cluster_->Spawn(RunUpload(to, message, bytes, done));
+}
+
+void Traffic::Download(const std::string& traffic_class, const Connection& from, size_t bytes) {
+  cluster_->Spawn(RunDownload(from, bytes, Begin(traffic_class, 0).second));
 }
 
 void Traffic::Send(const std::string& traffic_class, const Recipients& to, size_t bytes) {

@@ -1,4 +1,4 @@
-// Traffic: the calls, uploads, actors and topics of a simulated cluster, with default options, and
+// Traffic: the calls, streams, actors and topics of a simulated cluster, with default options, and
 // their results for each class of traffic. It must outlive the simulation, and uses its thread.
 #ifndef GRID_BENCH_CLUSTER_TRAFFIC_H_
 #define GRID_BENCH_CLUSTER_TRAFFIC_H_
@@ -41,6 +41,7 @@ class Traffic {
   // Each function begins one operation of `traffic_class`.
   void Call(const std::string& traffic_class, const Connection& to, size_t bytes);
   void Upload(const std::string& traffic_class, const Connection& to, size_t bytes);
+  void Download(const std::string& traffic_class, const Connection& from, size_t bytes);
   void Send(const std::string& traffic_class, const Recipients& to, size_t bytes);
   void Publish(const std::string& traffic_class, const Publisher& to, size_t bytes);
   // The actor subscribes itself to `topic`, unless that is empty. A name that is held is no failure.

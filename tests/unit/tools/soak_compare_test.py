@@ -14,11 +14,13 @@ from unittest import mock
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools/dev/soak_compare"))
 main = importlib.import_module("main")
+placement = importlib.import_module("placement")
 plans = importlib.import_module("plans")
 rule = importlib.import_module("rule")
 
 PLANS = [plans.draw(seed, patterns=True) for seed in range(1, main.SEEDS + 1)]
 FLOWS = [flow for plan in PLANS for flow in plan.flows]
+WORKLOADS = [placement.draw(plan.seed, number) for plan in PLANS for number in range(main.WORKLOADS_PER_SEED)]
 MS = 1000
 
 
@@ -71,6 +73,47 @@ class PlanTest(unittest.TestCase):
                 self.assertEqual(node in halted, verb in ("restart", "resume"), plan)
                 if verb in ("crash", "stop", "suspend", "restart", "resume"):
                     halted ^= {node}
+
+    def test_downloads_fill_the_other_direction_of_a_topic_for_most_of_its_messages(self):
+        for plan in (plans.draw_crossing(plan.seed) for plan in PLANS):
+            download, *topics = plan.flows
+            self.assertIn(f"download {download.sender} flow0 ", dict(download.steps())[download.rounds[0]])
+            end = download.rounds[0] + download.count * download.size / (plan.mbit * 125)
+            for topic in topics:
+                self.assertEqual((topic.sender, topic.receivers), (download.sender, download.receivers))
+                self.assertGreater(sum(download.rounds[0] < time < end for time in topic.rounds), len(topic.rounds) / 2)
+
+
+class PlacementTest(unittest.TestCase):
+    def worse(self, tested, reference, **workload):
+        """The arguments are the fields in which the runs and the workload differ from healthy downloads."""
+        def streams(failed=0, seconds=1.0, counts=(9, 9, 9)):
+            return placement.Run(1000, failed, seconds, placement.PERIODS * [counts])
+
+        drawn = dataclasses.replace(WORKLOADS[0], **{"style": "download", "replicas": 3, "faults": ()} | workload)
+        return [found.measure for found in placement.findings(drawn, [streams(**tested)], [streams(**reference)])]
+
+    def test_the_seed_determines_the_jobs(self):
+        for workload in WORKLOADS[:10]:
+            self.assertEqual(list(placement.draw(workload.seed, workload.number).lines()), list(workload.lines()))
+
+    def test_a_default_run_has_each_style_with_each_routing_and_fault(self):
+        self.assertEqual(len({(one.style, one.routing, one.view > 0) for one in WORKLOADS}), 3 * 3 * 2)
+        self.assertEqual(len({(one.style, fault.kind) for one in WORKLOADS for fault in one.faults}), 3 * 10)
+
+    def test_each_measure_has_a_margin(self):
+        self.assertEqual(self.worse({"failed": 149}, {"failed": 100}), [])
+        self.assertEqual(self.worse({"failed": 151}, {"failed": 100}), ["failures"])
+        self.assertEqual(self.worse({"seconds": 1.29, "counts": (11, 8, 8)}, {}), [])
+        self.assertEqual(self.worse({"seconds": 1.31, "counts": (13, 7, 7)}, {}), ["mean time", "balance"])
+
+    def test_fewer_failures_may_cost_time_and_balance(self):
+        self.assertEqual(self.worse({"seconds": 2, "counts": (27, 0, 0)}, {"failed": 100}), [])
+
+    def test_only_healthy_replicas_must_be_even(self):
+        for kind, findings in ("hang", []), ("cut", ["balance"]):
+            faults = (placement.Fault(kind, (0,), 0, 1, 0, 14),)
+            self.assertEqual(self.worse({"counts": (0, 14, 13)}, {}, faults=faults), findings)
 
 
 class RuleTest(unittest.TestCase):
@@ -125,14 +168,22 @@ class CommandTest(unittest.TestCase):
     def setUp(self):
         self.build = self.enterContext(mock.patch("builds.build_commit"))
         self.enterContext(mock.patch("main.has_patterns", return_value=True))
+        self.enterContext(mock.patch("placement.Workload.lines", lambda workload: [str(workload.number)]))
         self.enterContext(mock.patch("sys.argv", "soak --compare --library next --seed 7 --seeds 1".split()))
         self.out = self.enterContext(contextlib.redirect_stdout(io.StringIO()))
 
-    def compare(self, tested, reference):
+    def compare(self, tested, reference, worse_streams=0, streams_crash=False):
         """Returns the exit status. The arguments are the successes of each expected run, or None for a crash."""
         inputs = {"tested": [], "reference": []}
 
         def execute(program, arguments, steps):
+            if arguments[0] == "streams":
+                fails = program.name == "tested" and int(steps) < worse_streams
+                if fails and streams_crash:
+                    raise main.Crash("the run ended with status -6")
+                return json.dumps({"jobs": 100, "failed": 100 * fails, "mean_seconds": 1, "open": 2 * [8 * [0]]})
+            if " download " in steps:
+                return json.dumps({"peak_heap": 1, "classes": {}})
             inputs[program.name].append((*arguments, steps))
             successes = (tested if program.name == "tested" else reference).pop(0)
             if successes is None:
@@ -167,8 +218,16 @@ class CommandTest(unittest.TestCase):
     def test_a_crash_fails_at_once(self):
         self.assertEqual(self.compare([None], []), 1)
 
+    def test_one_in_a_hundred_workloads_of_streams_may_be_worse_but_none_may_crash(self):
+        with mock.patch("main.WORKLOADS_PER_SEED", 100):
+            self.assertEqual(self.compare([100], [100], worse_streams=1), 0)
+            self.assertIn("1 of 100 workloads of a group's streams are clearly worse", self.out.getvalue())
+            self.assertEqual(self.compare([100], [100], worse_streams=2), 1)
+            self.assertEqual(self.compare([100], [100], worse_streams=1, streams_crash=True), 1)
+
     def test_a_comparison_without_a_working_reference_does_not_pass(self):
-        self.assertEqual(self.compare([100], [None]), 2)
+        with mock.patch("plans.draw_crossing", return_value=PLANS[0]):
+            self.assertEqual(self.compare([100, 100], [None, None]), 2)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
 """Runs the same simulated clusters with two libraries, and prints the seeds at which the tested one is clearly worse.
 
-A seed draws the traffic, the network and the faults. The exit status is 1 if a seed is worse, and 2 if the comparison
-could not run.
+A seed draws two clusters with their traffic, network and faults, and some workloads of a group's streams. The exit
+status is 1 if a cluster or more than one in a hundred of those workloads is worse, and 2 if the comparison could
+not run.
 """
 
 import argparse
@@ -14,8 +15,10 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from typing import NamedTuple
+from collections.abc import Callable, Iterable
+from typing import NamedTuple, TypeVar
 
+import placement
 import plans
 import rule
 
@@ -25,12 +28,15 @@ import release  # noqa: E402
 
 PROGRAM = "soak_cluster"
 SEEDS = 70
+WORKLOADS_PER_SEED = 10
 # A finding must hold for so many runs of each library, which differ in the network's jitter and the library's random
 # choices. If chance decides an outcome with both libraries, that happens in at most 1 of 4^RUNS cases.
 RUNS = 4
 # Real time, after which a run counts as hung. A run takes about a second.
 RUN_SECONDS = 300
 FIRST_RELEASE_WITH_PATTERNS = [0, 9]
+CRASH = "crash"
+Result = TypeVar("Result")
 
 
 class Crash(Exception):
@@ -38,7 +44,7 @@ class Crash(Exception):
 
 
 class Verdict(NamedTuple):
-    plan: plans.Plan
+    description: list[str]
     findings: list[rule.Finding]
     reference_crash: str = ""
 
@@ -62,40 +68,76 @@ def execute(program: pathlib.Path, arguments: list[str], steps: str) -> str:
 def run(program: pathlib.Path, plan: plans.Plan, number: int) -> rule.Run:
     steps = "".join(f"{time} {text}\n" for time, text in plan.steps())
     printed = json.loads(execute(program, [str(plan.seed * RUNS + number), *plan.arguments()], steps))
-    receivers = {plans.STARTS: 0} | {flow.name: len(flow.receivers) for flow in plan.flows}
+    receivers = {flow.name: len(flow.receivers) for flow in plan.flows if flow.kind != "download"}
     return rule.Run(printed["peak_heap"], {
-        name: rule.Tally(fields["begun"], fields["begun"] * receivers[name], sorted(fields["completed"]),
+        name: rule.Tally(fields["begun"], fields["begun"] * receivers.get(name, 0), sorted(fields["completed"]),
                          fields["arrived"], fields["repeated"], fields["errors"])
         for name, fields in printed["classes"].items()})
 
 
-def judge(tested: pathlib.Path, reference: pathlib.Path, plan: plans.Plan) -> Verdict:
-    """Adds runs while the tested library looks worse. Its crash need not repeat."""
+def run_streams(program: pathlib.Path, lines: str, number: int) -> placement.Run:
+    return placement.Run(**json.loads(execute(program, ["streams", str(number + 1)], lines)))
+
+
+def judge(tested: pathlib.Path, reference: pathlib.Path, run_once: Callable[[pathlib.Path, int], Result],
+          find: Callable[[list[Result], list[Result]], list[rule.Finding]]) -> tuple[list[rule.Finding], str]:
+    """Adds runs while the tested library looks worse. Its crash need not repeat. Also returns the reference's crash."""
     ours, theirs, findings = [], [], []
     for number in range(RUNS):
         try:
-            ours.append(run(tested, plan, number))
+            ours.append(run_once(tested, number))
         except Crash as crash:
-            return Verdict(plan, [rule.Finding("", "crash", str(crash))])
+            return [rule.Finding("", CRASH, str(crash))], ""
         try:
-            theirs.append(run(reference, plan, number))
+            theirs.append(run_once(reference, number))
         except Crash as crash:
-            return Verdict(plan, [], str(crash))
-        if not (findings := rule.findings(ours, theirs)):
+            return [], str(crash)
+        if not (findings := find(ours, theirs)):
             break
-    return Verdict(plan, findings)
+    return findings, ""
 
 
-def describe(verdict: Verdict) -> list[str]:
-    classes = {flow.name: str(flow) for flow in verdict.plan.flows}
+def describe(findings: list[rule.Finding], traffic_class: str) -> list[str]:
+    return [f"    WORSE {found.measure}: {found.text}" for found in findings if found.traffic_class == traffic_class]
+
+
+def judge_cluster(tested: pathlib.Path, reference: pathlib.Path, plan: plans.Plan) -> Verdict:
+    findings, crash = judge(tested, reference, lambda program, number: run(program, plan, number), rule.findings)
+    classes = {flow.name: str(flow) for flow in plan.flows}
     classes |= {plans.STARTS: "starts of actors and subscribers", "": "the whole run"}
-    lines = [str(verdict.plan)]
+    lines = [str(plan)]
     for name, description in classes.items():
-        worse = [f"    WORSE {found.measure}: {found.text}"
-                 for found in verdict.findings if found.traffic_class == name]
-        if worse or name not in (plans.STARTS, ""):
+        if (worse := describe(findings, name)) or name not in (plans.STARTS, ""):
             lines += [f"  {description}", *worse]
-    return lines
+    return Verdict(lines, findings, crash)
+
+
+def judge_streams(tested: pathlib.Path, reference: pathlib.Path, workload: placement.Workload) -> Verdict:
+    lines = "\n".join(workload.lines())
+    findings, crash = judge(tested, reference, lambda program, number: run_streams(program, lines, number),
+                            lambda ours, theirs: placement.findings(workload, ours, theirs))
+    return Verdict([str(workload), *describe(findings, "")], findings, crash)
+
+
+def report(verdicts: Iterable[tuple[int, Verdict]], subject: str, tolerated: float, command: list[str]) -> int:
+    """Returns the exit status for these verdicts of seeds. The share `tolerated` may be worse, but none may crash."""
+    worse, compared, crashed = [], 0, False
+    for seed, verdict in verdicts:
+        if verdict.reference_crash:
+            print(verdict.description[0], f"  is not compared: with the reference, {verdict.reference_crash}",
+                  sep="\n", flush=True)
+            continue
+        compared += 1
+        if verdict.findings:
+            worse.append(seed)
+            crashed = crashed or verdict.findings[0].measure == CRASH
+            print(*verdict.description, sep="\n")
+            print("  to repeat it:", shlex.join([*command, "--seed", str(seed), "--seeds", "1"]), flush=True)
+    allowed = int(tolerated * compared)
+    print(f"soak: {len(worse)} of {compared} {subject} are clearly worse"
+          + (f", and {allowed} may be" if tolerated else "")
+          + (f"; seeds: {' '.join(map(str, sorted(set(worse))))}" if worse else ""), flush=True)
+    return 1 if crashed or len(worse) > allowed else 0 if compared else 2
 
 
 def compare(arguments: argparse.Namespace, work: pathlib.Path) -> int:
@@ -111,21 +153,16 @@ def compare(arguments: argparse.Namespace, work: pathlib.Path) -> int:
     patterns = has_patterns(tested) and has_patterns(reference)
 
     seeds = range(arguments.seed, arguments.seed + arguments.seeds)
-    print(f"soak: comparing {len(seeds)} seeds, {'with' if patterns else 'without'} patterns", flush=True)
-    worse, skipped = [], 0
+    print(f"soak: comparing {len(seeds)} seeds with {arguments.compare}, {'with' if patterns else 'without'} patterns",
+          flush=True)
+    clusters = [plan for seed in seeds for plan in (plans.draw(seed, patterns), plans.draw_crossing(seed))]
+    workloads = [placement.draw(seed, number) for seed in seeds for number in range(WORKLOADS_PER_SEED)]
     with concurrent.futures.ThreadPoolExecutor(arguments.jobs) as pool:
-        for verdict in pool.map(lambda seed: judge(tested, reference, plans.draw(seed, patterns)), seeds):
-            seed = str(verdict.plan.seed)
-            if verdict.reference_crash:
-                skipped += 1
-                print(f"seed {seed} is not compared: with {arguments.compare}, {verdict.reference_crash}", flush=True)
-            elif verdict.findings:
-                worse.append(seed)
-                print(*describe(verdict), sep="\n")
-                print("  to repeat it:", shlex.join([*command, "--seed", seed, "--seeds", "1"]), flush=True)
-    print(f"soak: {len(worse)} of {len(seeds) - skipped} seeds are clearly worse than with {arguments.compare}"
-          + (f": {' '.join(worse)}" if worse else ""))
-    return 1 if worse else 2 if skipped == len(seeds) else 0
+        of_clusters = pool.map(lambda plan: (plan.seed, judge_cluster(tested, reference, plan)), clusters)
+        of_streams = pool.map(lambda one: (one.seed, judge_streams(tested, reference, one)), workloads)
+        statuses = (report(of_clusters, "clusters", 0, command),
+                    report(of_streams, "workloads of a group's streams", placement.TOLERATED_SHARE, command))
+    return 1 if 1 in statuses else max(statuses)
 
 
 def main() -> int:

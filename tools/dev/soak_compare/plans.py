@@ -84,12 +84,13 @@ class Flow:
 
     def __str__(self) -> str:
         to = "" if self.kind == "activated actor" else f" to {' and '.join(map(str, self.receivers))}"
+        route = f"from {self.receivers[0]} to {self.sender}" if self.kind == "download" else f"from {self.sender}{to}"
         bursts = f", {len(self.bursts)} × a burst of {self.burst}" if self.bursts else ""
-        return (f"{self.count} × {self.rhythm} {self.kind} from {self.sender}{to}, "
+        return (f"{self.count} × {self.rhythm} {self.kind} {route}, "
                 f"{size_text(self.size)} every {self.rounds.step} ms{bursts}")
 
     def verb_and_targets(self) -> tuple[str, list[str]]:
-        if self.kind in ("call", "upload"):
+        if self.kind in ("call", "upload", "download"):
             return self.kind, [str(self.receivers[0])] * self.count
         verb, path = {"actor": ("send", "app/started/"),
                       "activated actor": ("send", "app/activated/")}.get(self.kind, ("publish", ""))
@@ -130,7 +131,7 @@ class Plan:
     def __str__(self) -> str:
         return (f"seed {self.seed}: {self.members} members, {self.clients} clients, round trip {self.round_trip} ms, "
                 f"window {size_text(self.window_bytes)}, {f'{self.mbit} Mbit/s' if self.mbit else 'no rate limit'}; "
-                + ", ".join(map(str, self.faults)))
+                + (", ".join(map(str, self.faults)) or "no fault"))
 
     def arguments(self) -> list[str]:
         values = self.members, self.clients, self.round_trip * 1000, self.window_bytes, self.mbit * 125_000
@@ -190,6 +191,24 @@ def draw_fault(chance: random.Random, node: int, peers: list[int]) -> Fault:
     begin = TRAFFIC_BEGIN + chance.randint(5_000, 35_000)
     peer = chance.choice([other for other in peers if other != node])
     return Fault(kind, node, peer, begin, begin + chance.randint(shortest, longest))
+
+
+def draw_crossing(seed: int) -> Plan:
+    """Topics beside downloads by their publisher, so that acknowledgements wait in the link's other direction."""
+    chance = random.Random(f"crossing {seed}")
+    members, clients = 3, chance.randint(0, 1)
+    publisher = chance.randrange(members + clients)
+    subscribers = (chance.choice([node for node in range(members) if node != publisher]),)
+    mbit, downloads, duration = chance.choice([10, 20, 50]), chance.choice([1, 2, 8]), 4_000
+    begin = TRAFFIC_BEGIN + 1_000
+    flows = [Flow("flow0", "download", "quiet", publisher, subscribers, downloads,
+                  mbit * 125 * duration // downloads, range(begin, begin + 1))]
+    flows += [Flow(f"flow{number}", chance.choice(["topic", "self-subscribed topic"]), "busy", publisher, subscribers,
+                   chance.randint(1, 3), log_uniform(chance, 10, KIB),
+                   range(TRAFFIC_BEGIN, begin + duration, log_uniform(chance, 20, 200)))
+              for number in range(1, chance.randint(2, 3))]
+    return Plan(seed, members, clients, round_trip=chance.choice([1, 3, 10, 30]),
+                window_bytes=chance.choice([256 * KIB, MIB, 4 * MIB]), mbit=mbit, flows=tuple(flows), faults=())
 
 
 def draw(seed: int, patterns: bool) -> Plan:
