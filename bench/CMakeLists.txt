@@ -114,7 +114,7 @@ if(GRID_BENCH_PEERS)
     target_include_directories(bench_listing_messages SYSTEM PUBLIC "${CMAKE_CURRENT_BINARY_DIR}")
     target_link_libraries(bench_listing_messages PUBLIC protobuf::libprotobuf)
     grid_program(
-      bench_grpc SOURCES peers/grpc.cc peers/grpc_unary.cc peers/grpc_stream.cc
+      bench_grpc SOURCES peers/grpc.cc peers/grpc_server.cc peers/grpc_unary.cc peers/grpc_stream.cc
       LINK bench_common bench_listing_messages gRPC::grpc++
     )
     bench_smoke_test(bench_grpc echo twoway oneway)

@@ -14,13 +14,15 @@ namespace grid::bench {
 // The calls, by their names. What follows kOneWay is the size of the messages.
 inline constexpr char kGrpcEcho[] = "/bench/Echo";
 inline constexpr char kGrpcList[] = "/bench/List";
+inline constexpr char kGrpcListReused[] = "/bench/ListReused";
 inline constexpr char kGrpcPut[] = "/bench/Put";  // responds with the size in decimal
 inline constexpr char kGrpcUpload[] = "/bench/Upload";
 inline constexpr char kGrpcTwoWay[] = "/bench/TwoWay";
 inline constexpr char kGrpcOneWay[] = "/bench/OneWay/";
 
+// With `reused`, both ends keep one message for all listings.
 std::unique_ptr<Client> MakeGrpcUnaryClient(const std::shared_ptr<grpc::Channel>& channel,
-                                            const Workload& workload);
+                                            const Workload& workload, bool reused);
 std::unique_ptr<Client> MakeGrpcStreamClient(const std::shared_ptr<grpc::Channel>& channel,
                                              const Workload& workload);
 

@@ -8,13 +8,12 @@
 #include "absl/strings/str_cat.h"
 #include "bench/common/load.h"
 #include "bench/peers/grpc_client.h"
-#include "bench/peers/grpc_pace.h"
+#include "bench/peers/grpc_threads.h"
 
 namespace grid::bench {
 namespace {
 
-class StreamClient final : public Client,
-                           private grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer> {
+class StreamClient final : public Client {
  public:
   StreamClient(const std::shared_ptr<grpc::Channel>& channel, const Workload& workload)
       : workload_(workload), stub_(channel) {
@@ -28,25 +27,30 @@ class StreamClient final : public Client,
                                : workload_.mode == Mode::kTwoWay
                                    ? kGrpcTwoWay
                                    : absl::StrCat(kGrpcOneWay, workload_.size);
-    stub_.PrepareBidiStreamingCall(&context_, method, grpc::StubOptions(), this);
-    AddHold();  // for the writes of other threads
-    StartRead(&message_);
-    StartCall();
+    const QueueThread completions(queue_);
+    stream_ = stub_.PrepareCall(&context_, method, &queue_);
+    stream_->StartCall(&started_);
     Pace(window, [this] {
       std::lock_guard lock(mutex_);
       Fill(Clock::now());
       return load_->WakeAt();
     });
     context_.TryCancel();
-    RemoveHold();
     std::unique_lock lock(mutex_);
     done_.wait(lock, [this] { return over_; });
     return load_->load().tally();
   }
 
  private:
-  void OnReadDone(bool ok) override {
-    if (!ok) return;
+  void OnStarted() {
+    stream_->Read(&message_, &read_);
+    const std::lock_guard lock(mutex_);
+    writing_ = false;
+    Write();
+  }
+
+  void OnReadDone(bool ok) {
+    if (!ok) return stream_->Finish(&status_, &finished_);
     const Clock::time_point now = Clock::now();
     {
       std::lock_guard lock(mutex_);
@@ -57,10 +61,10 @@ class StreamClient final : public Client,
       }
       Fill(now);
     }
-    StartRead(&message_);
+    stream_->Read(&message_, &read_);
   }
 
-  void OnWriteDone(bool ok) override {
+  void OnWriteDone(bool ok) {
     std::lock_guard lock(mutex_);
     writing_ = false;
     if (!ok) return;
@@ -70,10 +74,10 @@ class StreamClient final : public Client,
     Fill(now);
   }
 
-  void OnDone(const grpc::Status& status) override {
+  void OnDone() {
     const Clock::time_point now = Clock::now();
     std::lock_guard lock(mutex_);
-    if (!load_->Over(now)) load_->Failed(absl::UnavailableError(status.error_message()));
+    if (!load_->Over(now)) load_->Failed(absl::UnavailableError(status_.error_message()));
     over_ = true;
     done_.notify_one();
   }
@@ -87,21 +91,32 @@ class StreamClient final : public Client,
     if (unwritten_ == 0 || over_) return;
     --unwritten_;
     writing_ = true;
-    StartWrite(&payload_);
+    // Let gRPC merge this message with the next one, if that follows at once.
+    grpc::WriteOptions options;
+    if (unwritten_ > 0 || (workload_.mode == Mode::kUpload && workload_.rate == 0))
+      options.set_buffer_hint();
+    stream_->Write(payload_, options, &written_);
   }
 
   const Workload workload_;
   grpc::GenericStub stub_;
+  grpc::CompletionQueue queue_;
   grpc::ClientContext context_;
+  std::unique_ptr<grpc::GenericClientAsyncReaderWriter> stream_;
   grpc::ByteBuffer payload_;
   grpc::ByteBuffer message_;
+  grpc::Status status_;
+  Completion started_ = [this](bool) { OnStarted(); };
+  Completion read_ = [this](bool ok) { OnReadDone(ok); };
+  Completion written_ = [this](bool ok) { OnWriteDone(ok); };
+  Completion finished_ = [this](bool) { OnDone(); };
 
   std::mutex mutex_;
   std::condition_variable done_;
   // Guarded by mutex_.
   std::optional<OrderedLoad> load_;
   size_t unwritten_ = 0;
-  bool writing_ = false;
+  bool writing_ = true;  // the start of the call counts as a write
   bool over_ = false;
 };
 

@@ -12,22 +12,26 @@
 #include "bench/common/listing.h"
 #include "bench/common/load.h"
 #include "bench/peers/grpc_client.h"
-#include "bench/peers/grpc_pace.h"
+#include "bench/peers/grpc_threads.h"
 
 namespace grid::bench {
 namespace {
 
 class UnaryClient final : public Client {
  public:
-  UnaryClient(const std::shared_ptr<grpc::Channel>& channel, const Workload& workload)
-      : workload_(workload), stub_(channel), calls_(workload.inflight) {
+  UnaryClient(const std::shared_ptr<grpc::Channel>& channel, const Workload& workload, bool reused)
+      : workload_(workload), reused_(reused), stub_(channel), calls_(workload.inflight) {
     const grpc::Slice slice(std::string(workload.size, 'x'));
     payload_ = grpc::ByteBuffer(&slice, 1);
-    for (Call& call : calls_) free_.push_back(&call);
+    for (Call& call : calls_) {
+      call.done = [this, &call](bool) { OnReply(call); };
+      free_.push_back(&call);
+    }
   }
 
   Tally Run(const Window& window) override {
     load_.emplace(workload_, window);
+    const QueueThread replies(queue_);
     Pace(window, [this] {
       Fill();
       std::lock_guard lock(mutex_);
@@ -42,7 +46,10 @@ class UnaryClient final : public Client {
   // Room for one call in flight.
   struct Call {
     std::optional<grpc::ClientContext> context;
+    std::unique_ptr<grpc::GenericClientAsyncResponseReader> reader;
     grpc::ByteBuffer reply;
+    grpc::Status status;
+    Completion done;
     Clock::time_point sent;
   };
 
@@ -70,30 +77,35 @@ class UnaryClient final : public Client {
 
   const char* Method() const {
     if (workload_.mode == Mode::kPut) return kGrpcPut;
-    return workload_.mode == Mode::kList ? kGrpcList : kGrpcEcho;
+    if (workload_.mode != Mode::kList) return kGrpcEcho;
+    return reused_ ? kGrpcListReused : kGrpcList;
   }
 
   void Start(Call& call) {
+    call.reader.reset();  // it lives in the memory of its context's call
     call.context.emplace();
     call.reply.Clear();
-    stub_.UnaryCall(&*call.context, Method(), grpc::StubOptions(), &payload_, &call.reply,
-                    [this, &call](const grpc::Status& status) { OnReply(call, status); });
+    call.reader = stub_.PrepareUnaryCall(&*call.context, Method(), payload_, &queue_);
+    call.reader->StartCall();
+    call.reader->Finish(&call.reply, &call.status, &call.done);
   }
 
-  bool IsWhole(grpc::ByteBuffer& reply) const {
+  bool IsWhole(grpc::ByteBuffer& reply) {
     if (grpc::Slice size; workload_.mode == Mode::kPut) {
       return reply.DumpToSingleSlice(&size).ok() &&
              std::string(size.begin(), size.end()) == std::to_string(workload_.size);
     }
     if (workload_.mode != Mode::kList) return reply.Length() == workload_.size;
-    proto::Listing listing;
+    proto::Listing fresh;
+    proto::Listing& listing = reused_ ? kept_ : fresh;
     return grpc::SerializationTraits<proto::Listing>::Deserialize(&reply, &listing).ok() &&
            listing.objects_size() == kListedObjects;
   }
 
-  // On one of gRPC's threads; the next call takes the place of this one. A call that failed is not
+  // On the queue's thread; the next call takes the place of this one. A call that failed is not
   // used again: it would fail again.
-  void OnReply(Call& call, const grpc::Status& status) {
+  void OnReply(Call& call) {
+    const grpc::Status& status = call.status;
     const bool whole = status.ok() && IsWhole(call.reply);
     const Clock::time_point now = Clock::now();
     Call* next = nullptr;
@@ -115,7 +127,10 @@ class UnaryClient final : public Client {
   }
 
   const Workload workload_;
+  const bool reused_;
+  proto::Listing kept_;
   grpc::GenericStub stub_;
+  grpc::CompletionQueue queue_;
   grpc::ByteBuffer payload_;
   std::deque<Call> calls_;
 
@@ -130,8 +145,8 @@ class UnaryClient final : public Client {
 }  // namespace
 
 std::unique_ptr<Client> MakeGrpcUnaryClient(const std::shared_ptr<grpc::Channel>& channel,
-                                            const Workload& workload) {
-  return std::make_unique<UnaryClient>(channel, workload);
+                                            const Workload& workload, bool reused) {
+  return std::make_unique<UnaryClient>(channel, workload, reused);
 }
 
 }  // namespace grid::bench
