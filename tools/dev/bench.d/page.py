@@ -79,7 +79,8 @@ def peers_ahead(run: Run) -> list[str]:
                 continue
             found = ahead.setdefault(loads.PEER_TITLES[peer.system], [])
             if times.median < 1 if row.figure.less_is_better else times.median > 1:
-                found.append(f"{row.title}: {tables.with_range(times)} times grid's {row.figure.noun}")
+                place = "" if row in cases.HEADLINE else ", in the plot of latency"
+                found.append(f"{row.title}{place}: {tables.with_range(times)} times grid's {row.figure.noun}")
     return [paragraph(f"- {title} is ahead in no row.") if not found else
             paragraph(f"- {title} is ahead in these rows:") + textwrap.indent(bullets(found), "  ")
             for title, found in ahead.items()]
