@@ -48,7 +48,7 @@ endif()
 
 # The library in the README's form: two processes.
 grid_program(bench_default SOURCES e2e/grid_default.cc LINK bench_common ${CMAKE_DL_LIBS})
-target_sources(bench_default PRIVATE e2e/allocation_counter.cc e2e/grid_wire_echo.cc)
+target_sources(bench_default PRIVATE e2e/allocation_counter.cc e2e/grid_reused.cc e2e/grid_wire_echo.cc)
 if(GRID_SANITIZE)
   target_compile_definitions(bench_default PRIVATE GRID_BENCH_SANITIZED)
 endif()

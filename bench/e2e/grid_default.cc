@@ -29,22 +29,20 @@
 #include "bench/common/report.h"
 #include "bench/common/stop.h"
 #include "bench/e2e/callers.h"
+#include "bench/e2e/grid_reused.h"
 #include "bench/e2e/grid_wire_echo.h"
 #include "bench/e2e/item_streams.h"
+#include "bench/e2e/repeated_call.h"
 #include "grid/manager.h"
 #include "grid/peer_group.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
-#if __has_include("handlers/reused.h")
-#include "handlers/reused.h"
-#endif
 
 namespace grid::bench {
 namespace {
 
 using namespace std::chrono_literals;  // NOLINT(google-build-using-namespace)
 
-using Block = WithAttachment<uint64_t>;
 constexpr uint16_t kEchoId = 9;
 constexpr SingleHandler<std::string, std::string> kEcho{HandlerId{kEchoId}};
 constexpr SingleHandler<std::string, std::string> kComputeAndEcho{HandlerId{10}};
@@ -57,14 +55,6 @@ constexpr SingleHandler<uint64_t, Listing> kList{HandlerId{16}};  // is told the
 constexpr StreamHandler<std::string, NoPayload, std::string> kDownload{HandlerId{17}};
 constexpr StreamHandler<NoPayload, std::string, NoPayload> kUpload{HandlerId{18}};
 constexpr SingleHandler<uint64_t, Block> kGetBlock{HandlerId{19}};  // the request is the size
-
-#if __has_include("handlers/reused.h")
-using ReusedListing = Reused<Listing>;
-size_t SizeOf(const ReusedListing& listing) { return listing->size(); }
-#else
-using ReusedListing = Listing;  // release 0.9.0 runs the default form
-#endif
-constexpr SingleHandler<uint64_t, ReusedListing> kListReused{HandlerId{20}};
 
 constexpr auto kLockTime = 1ms;
 constexpr auto kComputeTime = 200us;
@@ -95,9 +85,6 @@ absl::Status RegisterListing(Manager& manager, bool shared, const RegisterOption
     return stored;
   };
   const auto build = [stored](uint64_t) { return Listing(stored->begin(), stored->end()); };
-  const auto reuse = [stored](uint64_t) { return ReusedListing(*stored); };
-  if (absl::Status status = kListReused.Register(manager, reuse, options); !status.ok())
-    return status;
   return shared ? kList.Register(manager, share, options) : kList.Register(manager, build, options);
 }
 
@@ -133,36 +120,12 @@ absl::Status RegisterHandlers(Manager& manager, const ServerFlags& flags) {
   status.Update(
       kPutString.Register(manager, [](const std::string& text) { return uint64_t{text.size()}; }));
   status.Update(RegisterListing(manager, flags.shared_response, quick));
+  status.Update(RegisterReusedListing(manager, quick));
   status.Update(kGetBlock.Register(manager, GetBlock, quick));
   status.Update(kDownload.Register(manager, WriteItems));
   status.Update(kUpload.Register(manager, ReadItems));
   return status;
 }
-
-// The size of the request, as the response reports it.
-size_t SizeOf(const Listing& listing) { return listing.size(); }
-size_t SizeOf(const std::string& text) { return text.size(); }
-size_t SizeOf(const Block& block) { return block.attachment.size(); }
-size_t SizeOf(uint64_t size) { return size; }
-
-// The call that callers.h repeats.
-template <typename Req, typename Resp>
-struct RepeatedCall {
-  auto Blocking() const { return handler.CallBlocking(server, request); }
-  auto Awaited() const { return handler.Call(server, request); }
-  template <typename Callback>
-  void Start(Callback done) const {
-    handler.Call(server, request, {}, std::move(done));
-  }
-  absl::Status Check(const absl::StatusOr<Resp>& response) const {
-    if (!response.ok() || SizeOf(*response) == SizeOf(request)) return response.status();
-    return absl::DataLossError("the response does not have the size of the request");
-  }
-
-  SingleHandler<Req, Resp> handler;
-  Connection server;
-  Req request;
-};
 
 // Reads a block into the caller's memory. Each call in flight has memory of its own.
 struct BlockRead {
@@ -287,7 +250,8 @@ class DefaultClient final : public Client {
       const BlockRead read{{kGetBlock, manager_.Connection(server_), workload_.size}, memory};
       return CoroutineCallers(read, workload_, window).Run();
     }
-    if (flags_.reused) return Repeat(kListReused, uint64_t{kListedObjects}, window);
+    if (flags_.reused)
+      return CallReusedListing(manager_.Connection(server_), flags_.caller, workload_, window);
     if (workload_.mode == Mode::kList) return Repeat(kList, uint64_t{kListedObjects}, window);
     if (workload_.mode == Mode::kPut) return Repeat(kPut, block_, window);
     if (flags_.attachment) return Repeat(kEchoBlock, block_, window);
@@ -317,8 +281,7 @@ class DefaultClient final : public Client {
   template <typename Req, typename Resp>
   Tally Repeat(SingleHandler<Req, Resp> handler, const Req& request, const Window& window) {
     const RepeatedCall<Req, Resp> call{handler, manager_.Connection(server_), request};
-    if (flags_.caller == "callback") return CallbackCallers(call, workload_, window).Run();
-    return Repeat(call, window);
+    return RepeatAs(flags_.caller, call, workload_, window);
   }
   template <typename Call>
   Tally Repeat(const Call& call, const Window& window) {
