@@ -207,9 +207,9 @@ class BenchTest(unittest.TestCase):
         readme, page = self.page().rename(self.folder / "README.md"), self.page()
         self.bench("--quick", "--only", "^list.*(grid|grid on I/O threads|grpc)$", "--repetitions", "2",
                    "--markdown", str(page), "--readme", str(readme))
-        self.assertIn("| 200 (100–300) | 450 (150–750) | 1,000 | callback, Protobuf |", page.read_text())
+        self.assertIn("| 200 (100–300) | 450 (150–750) | 1,000 | queue, Protobuf |", page.read_text())
         self.assertIn("I/O threads | 2.00 (1.50–2.50) |", page.read_text())
-        self.assertIn("| 200 | 450 | 1,000 | callback, Protobuf |", readme.read_text())
+        self.assertIn("| 200 | 450 | 1,000 | queue, Protobuf |", readme.read_text())
 
     def test_readme_has_the_stream_and_the_reused_listing(self) -> None:
         self.program("bench_default")

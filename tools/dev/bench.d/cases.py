@@ -87,7 +87,7 @@ HEADLINE = [
     *item_rows("from", "oneway", in_readme=True),
     *item_rows("to", "upload", in_readme=False),
     featured(Row("a listing of 100 structs, 8 in flight", RATE, LISTING, (loads.listing(GRPC),))),
-    featured(Row("that listing with reused values", RATE, REUSED_LISTING)),
+    featured(Row("that listing with reused values", RATE, REUSED_LISTING, (loads.listing(loads.GRPC_REUSED),))),
     Row("a 1 MiB string to a quorum of 3, 4 in flight", RATE, loads.quorum()),
     Row("4 KiB string, one call at a time", P50, echo(GRID, 1, 4 * KIB)),
     Row("4 KiB attachment, one call at a time", P50, echo(ATTACHED, 1, 4 * KIB)),

@@ -45,6 +45,7 @@ GRID_OVERLOAD = System("grid", "bench_grid_overload")
 RAW_TCP = System("raw tcp", "bench_raw_tcp", options=("TCP_NODELAY",))
 TCP = System("tcp", "bench_tcp", options=("TCP_NODELAY",))
 GRPC = System("grpc", "bench_grpc")
+GRPC_REUSED = System("grpc reused", "bench_grpc", ("--reused",))
 GRPC_OVERLOAD = System("grpc", "bench_grpc_overload")
 CAPNP = System("capnp", "bench_capnp")
 ZMQ = System("zmq", "bench_zmq", options=("high-water marks fit the load",))
@@ -54,8 +55,9 @@ NATS_ACKED = System("nats acknowledged", NATS.program, ("--acknowledge",))
 TOPIC_PEERS = (NATS, NATS_ACKED)
 
 # The names that readers know, by the name of the system.
-PEER_TITLES = {"grpc": "gRPC", "grpc TLS": "gRPC", "capnp": "Cap'n Proto", "zmq": "ZeroMQ", "tcp": "plain TCP",
-               "raw tcp": "plain TCP", "caf": "CAF", "nats": "NATS", "nats acknowledged": "NATS, acknowledged"}
+PEER_TITLES = {"grpc": "gRPC", "grpc TLS": "gRPC", "grpc reused": "gRPC", "capnp": "Cap'n Proto", "zmq": "ZeroMQ",
+               "tcp": "plain TCP", "raw tcp": "plain TCP", "caf": "CAF", "nats": "NATS",
+               "nats acknowledged": "NATS, acknowledged"}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -105,8 +107,9 @@ def with_shared_response(case: Case) -> Case:
 
 def grpc_form(case: Case) -> str:
     """The API of gRPC's server, and the type of its messages."""
-    api = "synchronous" if "--sleep" in (case.serve or ()) else "callback"
-    return f"{api}, {'Protobuf' if 'list' in case.run else 'bytes'}"
+    api = "synchronous" if "--sleep" in (case.serve or ()) else "queue"
+    messages = "reused Protobuf" if "--reused" in case.run else "Protobuf" if "list" in case.run else "bytes"
+    return f"{api}, {messages}{', buffer hint' if {'oneway', 'upload'} & set(case.run) else ''}"
 
 
 def bytes_text(size: int) -> str:
