@@ -9,8 +9,8 @@ import shutil
 import subprocess
 from collections.abc import Callable, Collection
 
-COMMIT = "a31e1f98"
-VERSION = "0.9.0"
+COMMIT = "dd6d3c71"
+VERSION = "0.10.0"
 
 
 def build_tree(folder: pathlib.Path) -> pathlib.Path:

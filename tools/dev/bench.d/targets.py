@@ -54,9 +54,6 @@ def cost_vs_release(noun: str, case: Case, bound: float) -> Target:
     return Target(f"{noun} vs release", case, of_release(case), case.cost, bound, at_least=False)
 
 
-# The rates that must be a multiple of a release's, for as long as that release is the reference.
-GAINS = {"0.9.0": {loads.items(loads.BATCHED, "oneway"): 2.2, cases.REUSED_LISTING: 1.8}}
-
 HEADLINE = [
     *(cost_vs_release("instructions", loads.codec(shape), 1 + INSTRUCTION_NOISE) for shape in cases.SHAPES),
     cost_vs_release("compile time", loads.COMPILATION, 1 + NOISE),
@@ -65,8 +62,6 @@ HEADLINE = [
     Target("instructions vs release", echo(GRID, 1), of_release(echo(GRID, 1)), "instructions_per_call",
            1 + INSTRUCTION_NOISE, at_least=False),
     Target("client's allocations", cases.REUSED_LISTING, None, "client_allocations_per_call", 10, at_least=False),
-    *(Target("gain over release", case, of_release(case), "rps", gain)
-      for case, gain in GAINS.get(release.VERSION, {}).items()),
     *map(no_worse_than_release, cases.HEADLINE),
 ]
 
