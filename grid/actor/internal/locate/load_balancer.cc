@@ -96,6 +96,7 @@ Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
       by_pattern_[candidate->pattern->text].emplace(entry.name, entry.epoch);
     ++version_;
   }
+  candidate->member_stops = entry.attributes.contains(kMemberStops);
   const bool drains = Drains(entry, self_);
   if (candidate->draining.exchange(drains) != drains) ++version_;
   if (news && candidate->left) Join(*candidate);

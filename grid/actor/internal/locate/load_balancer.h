@@ -64,6 +64,7 @@ struct Candidate : Destination {
   const uint64_t mailbox;    // identifies it within its member; an actor's subscriptions share it
   const std::shared_ptr<PatternSubscription> pattern;  // null: it is no subscription to a pattern
   std::atomic<bool> draining{false};
+  std::atomic<bool> member_stops{false};  // see kMemberStops
   bool closed = false;
   bool disconnected = false;             // see LoadBalancer::Lost
   std::atomic<bool> left{false};         // not in the rotation

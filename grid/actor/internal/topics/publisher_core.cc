@@ -337,15 +337,25 @@ void PublisherCore::UpdateVanished() {
   for (const auto& [key, subscriber] : subscribers_) {
     if (addressed.contains(subscriber)) continue;
     if (subscriber->by_name != nullptr) subscriber->queue.SetKept(true);
-    // A subscriber may have left a selector with attributes by changing its own.
+    // A subscriber may have left a selector with attributes by changing its own. So expect it only if its
+    // member has gone, and send nothing until the selector lists its name again.
+    const bool may_mismatch =
+        !selector.where().empty() && to_->outbox().Find(subscriber->target->target) == nullptr;
     const bool expected =
         subscriber->presence.expected() && !subscriber->presence.evicted() &&
-        selector.where().empty() &&
+        (!may_mismatch || subscriber->LosesHost()) &&
         !(subscriber->target->single_use && subscriber->target->draining) &&
         vanished_.size() < context_->limits().max_targets &&
         (!audience_.InGroup(*subscriber->target) || subscriber->by_name != nullptr ||
          served.emplace(GroupOf(key.first, segments)).second);
     if (!expected) subscriber->presence.OnLeft();
+    if (!may_mismatch) {
+      subscriber->presence.OnMatchesAgain();
+    } else if (expected) {
+      subscriber->presence.OnParked();
+      subscriber->queue.SetKept(true);
+      if (subscriber->queue.HasKept()) WakeAt(Now());
+    }
     // A group's expected subscriber stays until the audience has another one. The watch may already
     // know that one, but the next publication would then go to neither.
     if (expected ? !audience_.InGroup(*subscriber->target) : subscriber->queue.HasKept())
@@ -546,11 +556,11 @@ void PublisherCore::OnAlarm() {
         "the deadline has passed before the directory could list all subscribers")));
   }
   if (unaddressed.empty()) audience_.StopListing();
-  // Waiting messages must notice that markers come and go, even without a further publication.
-  const auto waits_by_name = [](const auto& entry) {
-    return entry.second->by_name != nullptr && entry.second->queue.awaited() > 0;
+  // Waiting messages must notice that markers and holders come and go, even without a further publication.
+  const auto awaits_listing = [](const auto& entry) {
+    return entry.second->AwaitsListing() && entry.second->queue.awaited() > 0;
   };
-  if (std::ranges::any_of(subscribers_, waits_by_name) && audience_.IsOutdated()) UpdateAudience();
+  if (std::ranges::any_of(subscribers_, awaits_listing) && audience_.IsOutdated()) UpdateAudience();
   for (const auto& [key, subscriber] : subscribers_) CheckTimes(subscriber);
   for (const auto& [name, member] : members_) CheckIdle(*member);
   Pump(lock);

@@ -16,6 +16,7 @@ class SubscriberPresence {
   bool overtaken() const { return overtaken_; }
   bool evicted() const { return evicted_; }
   bool reregistered() const { return reregistered_; }
+  bool parked() const { return parked_; }
 
   void OnResponse() { stalled_ = ended_ = disrupted_ = false; }
   void OnStall() { stalled_ = true; }
@@ -25,9 +26,11 @@ class SubscriberPresence {
   void OnLeft() { expected_ = false; }
   void OnEvicted() { evicted_ = true; }
   void OnFormerEpochRefused() { reregistered_ = false; }
+  void OnParked() { parked_ = disrupted_ = true; }
+  void OnMatchesAgain() { parked_ = false; }
   void OnListed() {
     expected_ = true;
-    overtaken_ = false;
+    overtaken_ = parked_ = false;
   }
   // It is listed again, and messages were kept for it.
   void OnReturned() {
@@ -48,6 +51,8 @@ class SubscriberPresence {
   bool overtaken_ = false;     // the hold has expired, so its messages are too old for a new holder
   bool evicted_ = false;       // it was too slow, and gets no more messages
   bool reregistered_ = false;  // messages in flight may still name its former epoch
+  bool parked_ =
+      false;  // it may have left the selector's attributes, so only a listed holder gets its queue
 };
 
 }  // namespace grid::internal

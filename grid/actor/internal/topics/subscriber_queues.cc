@@ -469,7 +469,7 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
   }
   if (subscriber->queue.HasKept()) {
     const bool sleeps = PassKept(*subscriber) && subscriber->presence.stalled() &&
-                        subscriber->successor == nullptr && subscriber->by_name == nullptr;
+                        subscriber->successor == nullptr && !subscriber->AwaitsListing();
     if (sleeps) return WakeAt(subscriber->deadline);
   } else if (waits_for_slow_ && subscriber->IsAbsent()) {
     StopWaitingFor(subscriber);

@@ -140,8 +140,8 @@ void PublisherCore::Send(const MemberPtr& member) {
     ready.reserve(member->ready.size());
     for (SubscriberPtr& one : member->ready) {
       one->ready = false;
-      const bool waits =
-          one->ticket != nullptr || one->awaits_room() || one->held_until.has_value();
+      const bool waits = one->ticket != nullptr || one->awaits_room() ||
+                         one->held_until.has_value() || one->presence.parked();
       if (waits || one->queue.sent() == one->queue.size()) continue;
       if (context_->room_queues().empty() || !QueueBehindOthers(one))
         ready.push_back(std::move(one));

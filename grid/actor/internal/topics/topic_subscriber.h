@@ -33,6 +33,12 @@ struct TopicSubscriber {
   // of the process before a restart.
   bool IsAbsent() const { return presence.stalled() && HasFailedHost(); }
   bool HasFailedHost() const;
+  // Whether its member stops or has failed, which explains why it is no longer listed.
+  bool LosesHost() const {
+    return presence.parked() || presence.disrupted() || target->member_stops || HasFailedHost();
+  }
+  // Whether only a change of the audience, and no response, can end the wait of its kept messages.
+  bool AwaitsListing() const { return by_name != nullptr || presence.parked(); }
   // For an actor of Kind::subscriptions: notes from when on its member counts as failed.
   void CheckHost(TimePoint now);
 

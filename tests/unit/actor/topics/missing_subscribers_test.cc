@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
+#include <initializer_list>
 #include <map>
 #include <optional>
 #include <string>
@@ -163,6 +164,90 @@ TEST_F(MissingSubscribersTest, PublisherWithAFilterWaitsForTheDirectoryAfterASub
   RestoreDirectory();
   EXPECT_THAT(SentTo("later"), IsSupersetOf({2, 3}));
   EXPECT_THAT(SentTo("stays"), ElementsAre(1, 2, 3));
+}
+
+// The publisher selects the attribute zone=east.
+class FilteredPublisherTest : public MissingSubscribersTest {
+ protected:
+  Publisher BeginInEast() { return Begin(Under("r/k").Where("zone", "east"), In("east")); }
+  static Attributes In(const char* zone) { return {{"zone", zone}}; }
+  void Mark(const char* zone, std::initializer_list<const char*> marks = {}) {
+    Attributes attributes = In(zone);
+    for (const char* mark : marks) attributes[mark] = "true";
+    held_.at("former").Update(attributes, milliseconds(0),
+                              [](const absl::Status& status) { EXPECT_TRUE(status.ok()); });
+    RunFor(milliseconds(100));
+  }
+  void Release() {
+    held_.erase("former");
+    RunFor(milliseconds(100));
+  }
+  void FailMember() {
+    MembershipView view;
+    view.members.emplace_back().name = "former";
+    view.members.back().state = MemberState::kDown;
+    context_->locations().SetMembers(view);
+  }
+};
+
+TEST_F(FilteredPublisherTest, SubscriberOfAStoppingMemberGetsEachMessageOnce) {
+  const Publisher publisher = BeginInEast();
+  Mark("east", {kDraining, kMemberStops});
+  PublishWithoutWaiting(publisher, 1);
+  Release();
+  for (const int64_t body : {2, 3}) PublishWithoutWaiting(publisher, body);
+  RunFor(seconds(10));
+  Subscribe("later", "r/k/moves", In("east"));
+  RunFor(seconds(1));
+  EXPECT_THAT(SentTo("former"), ElementsAre(1));
+  EXPECT_THAT(SentTo("later"), ElementsAre(2, 3));
+  EXPECT_EQ(publisher.Stats().missed, 0u);
+}
+
+TEST_F(FilteredPublisherTest, NextHolderGetsTheMessagesOfAFailedMembersSubscriber) {
+  const Publisher publisher = BeginInEast();
+  FailMember();
+  Release();
+  PublishWithoutWaiting(publisher, 1);
+  Subscribe("later", "r/k/moves", In("east"));
+  PublishWithoutWaiting(publisher, 2);
+  RunFor(seconds(1));
+  EXPECT_THAT(SentTo("later"), ElementsAre(1, 2));
+}
+
+TEST_F(FilteredPublisherTest, MessagesCountAsMissedIfTheNextHolderDoesNotMatch) {
+  const Publisher publisher = BeginInEast();
+  Mark("east", {kDraining, kMemberStops});
+  Release();
+  Subscribe("later", "r/k/moves", In("west"));
+  PublishWithoutWaiting(publisher, 1);
+  RunFor(seconds(100));
+  PublishWithoutWaiting(publisher, 2);
+  RunFor(seconds(100));
+  EXPECT_THAT(SentTo("later"), IsEmpty());
+  EXPECT_EQ(publisher.Stats().missed, 1u);
+}
+
+TEST_F(FilteredPublisherTest, NothingIsKeptForASubscriberThatChangesItsAttributes) {
+  const Publisher publisher = BeginInEast();
+  Mark("east", {kDraining});
+  PublishWithoutWaiting(publisher, 1);
+  Mark("west");
+  PublishWithoutWaiting(publisher, 2);
+  Mark("east");
+  PublishWithoutWaiting(publisher, 3);
+  RunFor(seconds(100));
+  EXPECT_THAT(SentTo("former"), ElementsAre(1, 3));
+  EXPECT_EQ(publisher.Stats().missed, 0u);
+}
+
+TEST_F(FilteredPublisherTest, SubscriberThatNoLongerMatchesGetsNothingThoughItsMemberSeemsDown) {
+  const Publisher publisher = BeginInEast();
+  Mark("west");
+  FailMember();
+  PublishWithoutWaiting(publisher, 1);
+  RunFor(seconds(100));
+  EXPECT_THAT(SentTo("former"), IsEmpty());
 }
 
 // A member of release 0.8 does not say whether the subscription has ended or has registered again.
