@@ -130,9 +130,8 @@ QueuedItem Publications::Hold(QueuedItem pending) {
   return pending;
 }
 
-void Publications::MarkAbsent(QueuedItem& pending) {
+void Publications::MarkAbsent(const QueuedItem& pending) {
   pending.item->absent += !pending.absent;
-  pending.absent = true;
   OfferToPass(*pending.item);
 }
 
@@ -151,10 +150,9 @@ void Publications::OfferToPass(TopicItem& item) {
   only_absent_(item, WithDelivery(failure, worst));
 }
 
-void Publications::Report(QueuedItem& pending, const CandidatePtr& target,
+void Publications::Report(const QueuedItem& pending, const CandidatePtr& target,
                           const absl::Status& status) {
   GRID_INVARIANT(!pending.reported && pending.item->awaited > 0);
-  pending.reported = true;
   if (target != nullptr) ++(status.ok() ? stats_.reached : stats_.failed);
   TopicItem& item = *pending.item;
   if (!status.ok() || target != (*item.audience)[pending.index]) {

@@ -111,9 +111,9 @@ class Publications {
 
   // Counts a new entry for a queue, and returns it.
   QueuedItem Hold(QueuedItem pending);
-  void MarkAbsent(QueuedItem& pending);
+  void MarkAbsent(const QueuedItem& pending);
   // Its publication stops waiting for it. `target` is null if the subscriber has unsubscribed.
-  void Report(QueuedItem& pending, const CandidatePtr& target, const absl::Status& status);
+  void Report(const QueuedItem& pending, const CandidatePtr& target, const absl::Status& status);
   // It has left one queue for good, which may destroy it. Drop also counts it as missed.
   void Release(TopicItem& item);
   void Drop(TopicItem& item);

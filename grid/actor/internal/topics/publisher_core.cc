@@ -423,14 +423,14 @@ void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
       Enqueue(other, queue.Take(i));
       if (i-- == 0) BeginNext(*subscriber);
     } else if (queue[i].item->patient) {
-      publications_.MarkAbsent(queue[i]);
+      publications_.MarkAbsent(queue.OnAbsent(i));
     } else if (unsent && !subscriber->FitsAcrossTopics(nullptr, options_, publications_)) {
       ++stats_.missed;
       RecordOutcome(queue.Take(i), subscriber->target,
                     AbsentError(subscriber->target->target, /*queued=*/false));
       if (i-- == 0) BeginNext(*subscriber);
     } else {
-      publications_.Report(queue[i], subscriber->target,
+      publications_.Report(queue.OnReported(i), subscriber->target,
                            AbsentError(subscriber->target->target, /*queued=*/true));
     }
   }
@@ -573,11 +573,8 @@ void PublisherCore::Close() {
   for (const auto& [key, subscriber] : subscribers_) {
     while (subscriber->queue.awaited() > 0) {
       const size_t first = subscriber->queue.FirstAwaited();
-      if (IsAbandonedByStop(*subscriber)) {
-        // The message counts as missed, like those that the queue has dropped before.
-        subscriber->queue[first].kept = true;
-        subscriber->queue[first].promised = false;
-      }
+      // Count the message as missed, like those that the queue has dropped before.
+      if (IsAbandonedByStop(*subscriber)) subscriber->queue.Keep(first, /*keeps_promise=*/false);
       Abandon(subscriber, first, why);
     }
   }

@@ -29,8 +29,7 @@ class SubscriberQueue {
   size_t sent() const { return sent_; }
   size_t awaited() const { return awaited_; }  // without skipped messages
   size_t bytes() const { return bytes_; }      // of the awaited messages
-  // The caller may change an entry's flags, but not its item.
-  QueuedItem& operator[](size_t index) { return items_[index]; }
+  const QueuedItem& operator[](size_t index) { return items_[index]; }
   // Needs an awaited message.
   size_t FirstAwaited() {
     size_t index = 0;
@@ -72,7 +71,31 @@ class SubscriberQueue {
   void SetKept(bool kept) {
     for (size_t i = 0; i < size(); ++i) items_[i].kept = kept;
   }
+  void Keep(size_t index, bool keeps_promise) {
+    items_[index].kept = true;
+    if (!keeps_promise) items_[index].promised = false;
+  }
+  // These two return the entry as it was, for Publications::Report and MarkAbsent.
+  QueuedItem OnReported(size_t index, bool promised = false) {
+    const QueuedItem before = items_[index];
+    items_[index].reported = true;
+    items_[index].promised = promised;
+    return before;
+  }
+  QueuedItem OnAbsent(size_t index) {
+    const QueuedItem before = items_[index];
+    items_[index].absent = true;
+    return before;
+  }
 
+  // --- The first message ---
+
+  void SetCall(uint64_t call) { items_[0].call = call; }
+  void OnAttemptFailed(bool maybe_executed) { items_[0].maybe_executed = maybe_executed; }
+  QueuedItem FailOver() {
+    ++items_[0].failovers;
+    return Take(0);
+  }
   void OnRequestSent() { sent_ = 1; }
   void OnRequestEnded() { sent_ = 0; }
   void OnSuccess(size_t messages) { window_ = std::min(window_ + messages, kMaxMessagesPerFrame); }
@@ -104,6 +127,11 @@ class SubscriberQueue {
     Deduct(sent_, 1);
     ++acknowledged_;
     return Uncount(items_.PopFront(), /*streamed=*/true);
+  }
+  // The messages in flight may have been executed. Returns how many of them are awaited.
+  size_t OnStreamLost() {
+    for (size_t i = 0; i < sent_; ++i) items_[i].maybe_executed = true;
+    return awaited_ - (size() - sent_);
   }
   // Nothing is in flight any more, and the slot is gone.
   void Rewind() {

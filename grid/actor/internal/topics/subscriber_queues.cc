@@ -154,7 +154,7 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
   if (away && (!refused || IsVanished(failure))) subscriber.presence.OnMemberLost();
   if (away && subscriber.successor != nullptr) return Relocate(failed, failure);
   subscriber.queue.OnFailure();
-  QueuedItem& first = subscriber.queue[0];
+  const QueuedItem& first = subscriber.queue[0];
   Attempts& attempts = subscriber.attempts;
   Outbox& outbox = audience_.OutboxOf(*subscriber.target);
   if (IsNoSuchTarget(failure)) {
@@ -179,7 +179,7 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
                                        .may_wait = true,
                                        .budgeted_attempt = first.item->budgeted_attempt},
                                       attempts);
-  first.maybe_executed = attempts.MayHaveRun();
+  subscriber.queue.OnAttemptFailed(attempts.MayHaveRun());
   const bool unlisted = next.kind != NextStep::kFail &&
                         outbox.Find(subscriber.target->target) == nullptr && outbox.HasAll();
   if (IsClosed(failure) || unlisted) return Relocate(failed, failure);
@@ -190,8 +190,7 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
     RecordOutcome(subscriber.queue.Take(0), subscriber.target,
                   attempts.Error(failure, &subscriber.target->target));
   } else if (const auto other = may_fail_over ? StandIn(subscriber, /*present=*/false) : nullptr) {
-    ++first.failovers;
-    Enqueue(other, subscriber.queue.Take(0));
+    Enqueue(other, subscriber.queue.FailOver());
   } else {
     return Wait(failed, next, failure);
   }
@@ -378,16 +377,14 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   subscriber.NoteFateOfPattern(why, unsubscribed && !missing && successor == nullptr);
   const bool had_kept = subscriber.queue.HasKept();
   for (size_t i = 0; i < subscriber.queue.size();) {
-    QueuedItem& pending = subscriber.queue[i];
+    const QueuedItem& pending = subscriber.queue[i];
     const std::vector<CandidatePtr>& audience = *pending.item->audience;
     const bool missed_by_successor =
         successor != nullptr &&
         std::find(audience.begin(), audience.end(), successor) == audience.end();
     if (missing) {
       // Keep all messages until the directory has said whether the name has a later holder.
-      pending.kept = true;
-      if (subscriber.target->follows_actor || unsubscribed) pending.promised = false;
-      ++i;
+      subscriber.queue.Keep(i++, !subscriber.target->follows_actor && !unsubscribed);
     } else if (pending.maybe_executed || missed_by_successor) {
       Attempts retry;
       retry.Failed(pending.maybe_executed ? Delivery::kMaybeExecuted : DeliveryOf(why));
@@ -395,8 +392,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
     } else if (unsubscribed) {
       RecordOutcome(subscriber.queue.Take(i), nullptr, absl::OkStatus());
     } else {
-      pending.kept = true;
-      if (subscriber.target->follows_actor) pending.promised = false;
+      subscriber.queue.Keep(i, !subscriber.target->follows_actor);
       if (i > options_.max_behind) {
         RecordOutcome(subscriber.queue.Take(i), subscriber.target, why);
       } else {
@@ -436,10 +432,10 @@ bool PublisherCore::PassKept(TopicSubscriber& subscriber) {
       (audience_.grouped() || !to_->outbox().facts().reachable))
     return false;
   for (size_t i = 0; i < subscriber.queue.size(); ++i) {
-    QueuedItem& pending = subscriber.queue[i];
+    const QueuedItem& pending = subscriber.queue[i];
     if (!pending.kept || pending.reported) continue;
-    pending.promised = audience_.GroupWaitsFor(*subscriber.target);
-    publications_.Report(pending, nullptr, absl::OkStatus());
+    const bool promised = audience_.GroupWaitsFor(*subscriber.target);
+    publications_.Report(subscriber.queue.OnReported(i, promised), nullptr, absl::OkStatus());
   }
   return true;
 }

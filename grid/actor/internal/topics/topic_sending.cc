@@ -175,9 +175,9 @@ void PublisherCore::SendSingly(TopicMember& member, const Subscribers& ready) {
       SendByName(subscriber);
       continue;
     }
-    QueuedItem& first = subscriber->queue[0];
+    const QueuedItem& first = subscriber->queue[0];
     if (first.call == 0 && to_->policy().deduplicate.count() > 0)
-      first.call = context_->NextNumber();
+      subscriber->queue.SetCall(context_->NextNumber());
     if (ready.size() == 1 ||
         (ready.size() <= kFewSubscribers && first.item->bytes <= kSmallBytes)) {
       member.stream.CountRequests(subscriber == ready.front(), 1);
@@ -451,12 +451,7 @@ void PublisherCore::OnStreamEnd(TopicMember& member, const absl::Status& why) {
   // The order of a hash map differs from run to run.
   std::ranges::sort(subscribers, {}, [](const SubscriberPtr& one) { return one->queue.slot(); });
   for (const SubscriberPtr& subscriber : subscribers) {
-    size_t lost = 0;
-    for (size_t i = 0; !why.ok() && !subscriber->presence.ended() && i < subscriber->queue.sent();
-         ++i) {
-      subscriber->queue[i].maybe_executed = true;
-      lost += subscriber->queue[i].item != nullptr;
-    }
+    size_t lost = why.ok() || subscriber->presence.ended() ? 0 : subscriber->queue.OnStreamLost();
     Rewind(subscriber);
     if (lost == 0) continue;
     const absl::Status failure = WithDelivery(why, Delivery::kMaybeExecuted, IsRemote(why));

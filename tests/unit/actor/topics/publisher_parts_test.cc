@@ -80,6 +80,27 @@ TEST(SubscriberQueue, FailureClosesTheWindowAndLargeMessagesGoAlone) {
   EXPECT_EQ(queue.NumberOf(0).number, 1u);
 }
 
+TEST(SubscriberQueue, EventsMarkOnlyTheirEntries) {
+  const TopicItemPtr item = ItemOfSize(1);
+  SubscriberQueue queue(3);
+  for (int i = 0; i < 4; ++i) queue.Push({.item = item.get()});
+  std::vector<const TopicItem*> frame;
+  queue.SetSlot(7);
+  queue.Send(100, frame);
+  queue.Skip(1);
+  EXPECT_EQ(queue.OnStreamLost(), 2u);
+  queue.Rewind();
+  EXPECT_TRUE(queue[0].maybe_executed && queue[1].maybe_executed && !queue[2].maybe_executed);
+  EXPECT_FALSE(queue.OnAbsent(1).absent);
+  EXPECT_FALSE(queue.OnReported(1, /*promised=*/true).reported);
+  queue.Keep(1, /*keeps_promise=*/true);
+  EXPECT_TRUE(queue[1].absent && queue[1].reported && queue[1].kept && queue[1].promised);
+  queue.Keep(1, /*keeps_promise=*/false);
+  EXPECT_FALSE(queue[1].promised || queue.HasKept());
+  EXPECT_EQ(queue.FailOver().failovers, 1);
+  EXPECT_TRUE(queue.HasKept() && queue.IsConsistent());
+}
+
 TEST(SubscriberPresence, OnlyAResponseEndsADisruption) {
   SubscriberPresence presence;
   presence.OnMemberLost();
@@ -162,8 +183,8 @@ TEST(Publications, NextStartsWhenAllQueuesHaveReported) {
   ASSERT_EQ(all.AdmitNext(2), first.get());
   ASSERT_TRUE(all.Add(second, 2).ok());
   EXPECT_TRUE(absl::IsResourceExhausted(all.Add(ItemOfSize(1), 2)));
-  QueuedItem present = all.Hold({.item = first.get()});
-  QueuedItem absent = all.Hold({.item = first.get(), .index = 1, .absent = true});
+  const QueuedItem present = all.Hold({.item = first.get()});
+  const QueuedItem absent = all.Hold({.item = first.get(), .index = 1, .absent = true});
   all.OnAddressed();
   EXPECT_FALSE(all.Withdraw(first, absl::CancelledError()));
   EXPECT_EQ(offers, 0);
