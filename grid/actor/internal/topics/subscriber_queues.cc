@@ -349,8 +349,7 @@ void PublisherCore::ReleaseSuccessor(TopicSubscriber& subscriber) {
 
 void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why) {
   TopicSubscriber& subscriber = *gone;
-  const bool refused = IsNoSuchTarget(why) || IsClosed(why);
-  if (refused) subscriber.presence.OnRefusal();
+  if (IsNoSuchTarget(why) || IsClosed(why)) subscriber.presence.OnRefusal();
   // Read these before the holders, because the watch and the lookup run on another thread.
   const uint32_t seen = audience_.OutboxOf(*subscriber.target).changes();
   const bool missing = audience_.OutboxOf(*subscriber.target).IsMissing(subscriber.target->target);
@@ -364,17 +363,11 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
       successor = std::move(holder);
     }
   }
-  const bool replaced = subscriber.target->follows_actor && successor != nullptr;
-  // A single-use name that has vanished may register again after a lost lease. If its member stops
-  // instead, the name is marked as draining, but only for the publishers of other nodes.
-  const bool ended_for_good = refused && (!IsVanished(why) || subscriber.target->here);
-  // A closed mailbox does not tell why it was closed, so its member is asked until it has gone.
-  const bool unsubscribed =
-      subscriber.target->single_use
-          ? ended_for_good || subscriber.target->draining
-          : replaced || (IsNoSuchTarget(why) && !subscriber.presence.disrupted());
-  if (unsubscribed && !missing) subscriber.presence.OnLeft();
-  subscriber.NoteFateOfPattern(why, unsubscribed && !missing && successor == nullptr);
+  const SubscriberFate fate =
+      DecideFate(*subscriber.target, subscriber.presence, why, missing, successor != nullptr);
+  const bool unsubscribed = fate.kind == SubscriberFate::Kind::kUnsubscribed;
+  if (unsubscribed) subscriber.presence.OnLeft();
+  subscriber.NoteFateOfPattern(why, unsubscribed && successor == nullptr);
   const bool had_kept = subscriber.queue.HasKept();
   for (size_t i = 0; i < subscriber.queue.size();) {
     const QueuedItem& pending = subscriber.queue[i];
@@ -382,9 +375,8 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
     const bool missed_by_successor =
         successor != nullptr &&
         std::find(audience.begin(), audience.end(), successor) == audience.end();
-    if (missing) {
-      // Keep all messages until the directory has said whether the name has a later holder.
-      subscriber.queue.Keep(i++, !subscriber.target->follows_actor && !unsubscribed);
+    if (fate.kind == SubscriberFate::Kind::kInDoubt) {
+      subscriber.queue.Keep(i++, fate.keeps_promises);
     } else if (pending.maybe_executed || missed_by_successor) {
       Attempts retry;
       retry.Failed(pending.maybe_executed ? Delivery::kMaybeExecuted : DeliveryOf(why));
@@ -392,7 +384,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
     } else if (unsubscribed) {
       RecordOutcome(subscriber.queue.Take(i), nullptr, absl::OkStatus());
     } else {
-      subscriber.queue.Keep(i, !subscriber.target->follows_actor);
+      subscriber.queue.Keep(i, fate.keeps_promises);
       if (i > options_.max_behind) {
         RecordOutcome(subscriber.queue.Take(i), subscriber.target, why);
       } else {
@@ -407,12 +399,9 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   if (subscriber.queue.empty()) return;
   PassKept(subscriber);
   // Poll only a member that responds and has no final answer yet, such as one that drains.
-  const bool needs_successor =
-      missing || (subscriber.presence.ended() && subscriber.presence.disrupted());
-  const bool needs_connection = !refused && (IsDisconnected(why) || absl::IsNotFound(why));
-  Wait(gone, {.kind = needs_successor || needs_connection ? NextStep::kSleep : NextStep::kWait},
-       why, seen);
-  if (needs_connection) context_->locations().WhenConnected(target.member);
+  const bool sleeps = fate.needs_successor || fate.needs_connection;
+  Wait(gone, {.kind = sleeps ? NextStep::kSleep : NextStep::kWait}, why, seen);
+  if (fate.needs_connection) context_->locations().WhenConnected(target.member);
 }
 
 bool PublisherCore::PassKept(TopicSubscriber& subscriber) {

@@ -29,6 +29,24 @@ bool PatternMoves(const Candidate& target) {
 
 }  // namespace
 
+SubscriberFate DecideFate(const Candidate& target, const SubscriberPresence& presence,
+                          const absl::Status& why, bool missing, bool succeeded) {
+  using Kind = SubscriberFate::Kind;
+  const bool refused = IsNoSuchTarget(why) || IsClosed(why);
+  // A single-use name that has vanished may register again after a lost lease. If its member stops
+  // instead, the name is marked as draining, but only for the publishers of other nodes.
+  const bool ended_for_good = (refused && (!IsVanished(why) || target.here)) || target.draining;
+  // A closed mailbox does not tell why it was closed, so its member is asked until it has gone.
+  const bool left = target.single_use ? ended_for_good
+                                      : (target.follows_actor && succeeded) ||
+                                            (IsNoSuchTarget(why) && !presence.disrupted());
+  const Kind unless_missing = left ? Kind::kUnsubscribed : Kind::kVanished;
+  return {.kind = missing ? Kind::kInDoubt : unless_missing,
+          .keeps_promises = !left && !target.follows_actor,
+          .needs_successor = missing || (presence.ended() && presence.disrupted()),
+          .needs_connection = !refused && (IsDisconnected(why) || absl::IsNotFound(why))};
+}
+
 // A member that is down after the beginning of its stop has usually left, and the actor is about to
 // start elsewhere. It has crashed instead if it was suspect before, or if it keeps the actor's name.
 void TopicSubscriber::CheckHost(TimePoint now) {

@@ -27,6 +27,21 @@ struct SingleSend {
   size_t waiting = 0;        // subscribers
 };
 
+// What becomes of a subscriber that has gone, and whose queue no other subscriber takes.
+struct SubscriberFate {
+  // kInDoubt: the directory has yet to say whether its name has a later holder.
+  enum class Kind { kUnsubscribed, kVanished, kInDoubt };
+  friend bool operator==(const SubscriberFate&, const SubscriberFate&) = default;
+
+  Kind kind;
+  bool keeps_promises = false;    // see QueuedItem::promised
+  bool needs_successor = false;   // its member has no more to say
+  bool needs_connection = false;  // without either need, its member is polled
+};
+// `why`: its last failure. `missing`: Location::IsMissing. `succeeded`: a later holder has had messages.
+SubscriberFate DecideFate(const Candidate& target, const SubscriberPresence& presence,
+                          const absl::Status& why, bool missing, bool succeeded);
+
 struct TopicSubscriber {
   bool awaits_room() const { return place != nullptr && !place->retried.has_value(); }
   // Whether it is stalled, and its member is suspect or down. The membership alone may still speak

@@ -7,12 +7,15 @@
 #include <utility>
 #include <vector>
 
+#include "grid/actor/internal/send/delivery_order.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/internal/topics/audience.h"
 #include "grid/actor/internal/topics/local_stream.h"
 #include "grid/actor/internal/topics/publications.h"
 #include "grid/actor/internal/topics/subscriber_presence.h"
 #include "grid/actor/internal/topics/subscriber_queue.h"
 #include "grid/actor/internal/topics/topic_stream.h"
+#include "grid/actor/internal/topics/topic_subscriber.h"
 #include "grid/testing/random.h"
 #include "tests/unit/actor/recipients_fixture.h"
 
@@ -129,6 +132,50 @@ TEST(SubscriberPresence, NewRegistrationExcusesOneRefusalAndEvictionLasts) {
   presence.OnListed();
   presence.OnResponse();
   EXPECT_TRUE(presence.evicted());
+}
+
+TEST(SubscriberFate, FollowsFromTheLastFailureAndTheKindOfSubscriber) {
+  using enum SubscriberFate::Kind;
+  const absl::Status gone = NoSuchTargetError("r/k/0", 1, 0), closed = ClosedError("r/k/0"),
+                     vanished = AsVanished(gone),
+                     cut = DisconnectedError("lost", Delivery::kNotSent);
+  const Attributes once = {{kSingleUseName, "true"}}, own = {{kFollowsActor, "1"}},
+                   drains = {{kSingleUseName, "true"}, {kDraining, "true"}};
+  struct Row {
+    absl::Status why;
+    Attributes attributes = {};
+    bool here = false, disrupted = false, missing = false, succeeded = false;
+    SubscriberFate fate;
+  };
+  // A fate has: kind, keeps_promises, needs_successor, needs_connection.
+  const std::vector<Row> rows = {
+      {.why = gone, .fate = {kUnsubscribed}},
+      {.why = gone, .missing = true, .fate = {kInDoubt, false, true}},
+      {.why = gone, .disrupted = true, .fate = {kVanished, true, true}},
+      {.why = gone, .disrupted = true, .missing = true, .fate = {kInDoubt, true, true}},
+      {.why = closed, .fate = {kVanished, true}},
+      {.why = closed, .succeeded = true, .fate = {kVanished, true}},
+      {.why = cut, .disrupted = true, .fate = {kVanished, true, false, true}},
+      {.why = closed, .attributes = own, .fate = {kVanished}},
+      {.why = closed, .attributes = own, .succeeded = true, .fate = {kUnsubscribed}},
+      {.why = closed, .attributes = once, .fate = {kUnsubscribed}},
+      {.why = vanished, .attributes = once, .disrupted = true, .fate = {kVanished, true, true}},
+      {.why = vanished, .attributes = once, .here = true, .fate = {kUnsubscribed}},
+      {.why = vanished, .attributes = drains, .fate = {kUnsubscribed}},
+      {.why = cut, .attributes = once, .fate = {kVanished, true, false, true}},
+  };
+  for (const Row& row : rows) {
+    const Candidate target({.name = N("r/k/0"),
+                            .epoch = 1,
+                            .member = row.here ? "self" : "other",
+                            .attributes = row.attributes},
+                           "self");
+    SubscriberPresence presence;
+    if (row.why != cut) presence.OnRefusal();
+    if (row.disrupted) presence.OnMemberLost();
+    EXPECT_TRUE(DecideFate(target, presence, row.why, row.missing, row.succeeded) == row.fate)
+        << "row " << &row - rows.data();
+  }
 }
 
 TEST(TopicStream, FrameCarriesTheChangesAndALostStreamReopensAfterASecond) {
