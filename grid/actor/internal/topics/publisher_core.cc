@@ -62,8 +62,7 @@ absl::Status AbsentError(const Target& target, bool queued) {
 bool DelaysStop(TopicSubscriber& subscriber, uint64_t through, const RecipientsCore& to) {
   if (subscriber.queue.awaited() == 0 || (!subscriber.queue.HasKept() && subscriber.IsAbsent()))
     return false;
-  const TimePoint progress = subscriber.deadline - to.policy().deadline;
-  if (to.context().clock().Now() >= progress + kSubscriberTimeoutInStop) return false;
+  if (to.context().clock().Now() >= subscriber.progress + kSubscriberTimeoutInStop) return false;
   const bool receives = !subscriber.presence.stalled() && !subscriber.presence.ended() &&
                         !subscriber.presence.disrupted();
   for (size_t i = 0; i < subscriber.queue.size(); ++i) {

@@ -109,6 +109,7 @@ void PublisherCore::BeginNext(TopicSubscriber& subscriber) {
     if (!subscriber.held_until.has_value()) ReleaseSuccessor(subscriber);
     return;
   }
+  subscriber.progress = Now();
   subscriber.deadline = Now() + to_->policy().deadline;
   WakeAt(std::min(subscriber.deadline, Now() + kHealthCheck));
 }
@@ -412,11 +413,10 @@ bool PublisherCore::PassKept(TopicSubscriber& subscriber) {
       (!(subscription || subscriber.presence.stalled()) ||
        !audience_.OutboxOf(*subscriber.target).HasAll()))
     return false;
-  const CallPolicy& policy = to_->policy();
   // A local subscriber may be stopping with this node, which must not wait for its successor.
   const bool moves =
       (subscriber.target->exclusive || audience_.GroupWaitsFor(*subscriber.target)) &&
-      !subscriber.target->here && Now() < subscriber.deadline - policy.deadline + policy.hand_over;
+      !subscriber.target->here && Now() < subscriber.progress + to_->policy().hand_over;
   if (moves && publications_.HasWindow(addressed_.size()) &&
       (audience_.grouped() || !to_->outbox().facts().reachable))
     return false;
@@ -445,8 +445,7 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
   }
   if (subscriber->queue.awaited() == 0) return;
   if (subscriber->by_name != nullptr) subscriber->CheckHost(Now());
-  if (subscriber->deadline - to_->policy().deadline + kStalledAfter <= Now())
-    subscriber->presence.OnStall();
+  if (subscriber->progress + kStalledAfter <= Now()) subscriber->presence.OnStall();
   if (subscriber->successor != nullptr && subscriber->successor->held_until <= Now()) {
     subscriber->presence.OnHoldExpired();
     HandOver(subscriber);
