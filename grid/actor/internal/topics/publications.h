@@ -73,7 +73,7 @@ class Publications {
   // Not std::deque, which takes 600 bytes even while it is empty.
   using Fifo = std::list<TopicItemPtr, RecyclingAllocator<TopicItemPtr>>;
   using Finished = absl::InlinedVector<TopicItemPtr, 1>;
-  // Takes TopicItem::on_absent of a publication that waits only for absent subscribers.
+  // Called when a publication waits only for absent subscribers. It must move TopicItem::on_absent out.
   using OnlyAbsent = absl::AnyInvocable<void(TopicItem&, absl::Status why)>;
 
   Publications(const PublisherOptions& options, PublisherStats& stats, OnlyAbsent only_absent)
@@ -114,7 +114,7 @@ class Publications {
   void MarkAbsent(const QueuedItem& pending);
   // Its publication stops waiting for it. `target` is null if the subscriber has unsubscribed.
   void Report(const QueuedItem& pending, const CandidatePtr& target, const absl::Status& status);
-  // It has left one queue for good, which may destroy it. Drop also counts it as missed.
+  // Removes one queue's reference to `item`, which may destroy it. Drop also counts it as missed.
   void Release(TopicItem& item);
   void Drop(TopicItem& item);
 
