@@ -69,7 +69,7 @@ class SubscriberQueue {
     for (; count > 0; --count) items_.PushBack(items_.PopFront());
   }
   void SetKept(bool kept) {
-    for (size_t i = 0; i < size(); ++i) items_[i].kept = kept;
+    for (size_t i = 0; i < size(); ++i) items_[i].kept = kept && items_[i].item != nullptr;
   }
   void Keep(size_t index, bool keeps_promise) {
     items_[index].kept = true;

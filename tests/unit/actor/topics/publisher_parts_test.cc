@@ -68,6 +68,19 @@ TEST(SubscriberQueue, GeneratedStepsAgreeWithAPlainList) {
   }
 }
 
+TEST(SubscriberQueue, SkippedMessageIsNeverKept) {
+  const TopicItemPtr item = ItemOfSize(1);
+  SubscriberQueue queue(2);
+  for (int i = 0; i < 2; ++i) queue.Push({.item = item.get()});
+  std::vector<const TopicItem*> frame;
+  queue.SetSlot(7);
+  queue.Send(100, frame);
+  queue.Skip(0);
+  queue.SetKept(true);
+  EXPECT_FALSE(queue[0].kept);
+  EXPECT_TRUE(queue.HasKept());
+}
+
 TEST(SubscriberQueue, FailureClosesTheWindowAndLargeMessagesGoAlone) {
   const TopicItemPtr large = ItemOfSize(SubscriberQueue::kMaxFrameBytes);
   SubscriberQueue queue(100);
