@@ -4,17 +4,14 @@
 #include <boost/json/serialize.hpp>
 #include <limits>
 #include <optional>
-#include <set>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
-#include "grid/base/text_cursor.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
 #include "grid/directory/internal/etcd/refused_writes.h"
 #include "grid/loop/io_strand.h"
@@ -85,39 +82,10 @@ std::string WrittenKeyOf(const json::object& request) {
   return "";
 }
 
-void CollectEtcdKeys(const json::value& part, std::set<std::string>& keys) {
-  constexpr size_t kMaxNamedKeys = 6;
-  if (const json::array* const steps = part.if_array()) {
-    for (const json::value& step : *steps) CollectEtcdKeys(step, keys);
-  } else if (const json::object* const fields = part.if_object()) {
-    if (fields->contains("key") && keys.size() < kMaxNamedKeys)
-      keys.insert(Quoted(EtcdBytes(*fields, "key")));
-    for (const auto& field : *fields) CollectEtcdKeys(field.value(), keys);
-  }
-}
-
-// etcd does not say which key of a request it denies.
-absl::Status WithDeniedKeys(const absl::Status& denial, const json::object& request) {
-  std::set<std::string> keys;
-  CollectEtcdKeys(request, keys);
-  if (keys.empty()) return denial;
-  const std::string text = absl::StrCat(
-      denial.message(), keys.size() > 1 ? " for one of " : " for ", absl::StrJoin(keys, ", "));
-  return WithErrorKind(WithText(denial, text), "etcd denies access to a key");
-}
-
 // A renewal is answered as a stream, and has its header inside.
 uint64_t ClusterIdOf(const json::object& answer) {
   const json::object& result = answer.contains("result") ? JsonObject(answer, "result") : answer;
   return JsonNumber(JsonObject(result, "header"), "cluster_id");
-}
-
-// Whether the token is to blame: it has run out, users have changed since it was given, or there is
-// none and there are users now.
-bool NeedsNewToken(const absl::Status& status) {
-  return absl::IsUnauthenticated(status) ||
-         absl::StrContains(status.message(), "revision of auth store is old") ||
-         absl::StrContains(status.message(), "user name is empty");
 }
 
 }  // namespace
@@ -219,10 +187,10 @@ absl::Status EtcdGateway::WithTlsHint(const absl::Status& error, size_t endpoint
                                "; if etcd speaks TLS, use etcds:// (https:// in EtcdOptions)"));
 }
 
-void EtcdGateway::Send(HttpPost post, const json::object& body, Done done) {
+void EtcdGateway::Send(size_t endpoint, HttpPost post, const json::object& body, Done done) {
   const uint64_t number = ++last_exchange_;
   const auto answer = std::make_shared<std::string>();
-  post.origin = options_.endpoints[endpoint_];
+  post.origin = options_.endpoints[endpoint];
   post.body = json::serialize(body);
   post.idempotent = Idempotent(post.target);
   exchanges_[number] = http_->Post(
@@ -231,8 +199,7 @@ void EtcdGateway::Send(HttpPost post, const json::object& body, Done done) {
         // What is beyond is not kept, and makes the answer unusable.
         if (answer->size() <= options_.max_answer_bytes) answer->append(part);
       },
-      [this, number, endpoint = endpoint_, answer,
-       done = std::move(done)](absl::StatusOr<int> code) mutable {
+      [this, number, endpoint, answer, done = std::move(done)](absl::StatusOr<int> code) mutable {
         // Alive until this has returned.
         const auto exchange = std::move(exchanges_[number]);
         exchanges_.erase(number);
@@ -262,54 +229,6 @@ void EtcdGateway::Send(HttpPost post, const json::object& body, Done done) {
                  : error);
       });
 }
-
-// A login costs etcd a bcrypt, which it finishes even if the caller has gone. Repeating a slow one
-// would keep a busy etcd from ever catching up, so only the connection has a short limit.
-void EtcdGateway::Login(Duration connect_limit) {
-  const std::string password =
-      options_.current_password != nullptr ? options_.current_password() : options_.password;
-  const Duration limit = std::max(login_limit_, connect_limit);
-  Send({.target = "/v3/auth/authenticate", .limit = limit, .connect_limit = connect_limit},
-       {{"name", options_.user}, {"password", password}},
-       [this, endpoint = endpoint_,
-        deadline = Now() + login_limit_](const absl::StatusOr<json::object>& answer) {
-         logins_.erase(endpoint);
-         if (answer.ok()) {
-           login_limit_ = first_login_limit_;
-         } else if (Now() >= deadline) {
-           login_limit_ =
-               std::clamp<Duration>(2 * login_limit_, kFirstLoginLimit, kLongestLoginLimit);
-         }
-         ResumeWaiters(endpoint, TakeToken(answer));
-       });
-}
-
-absl::Status EtcdGateway::TakeToken(const absl::StatusOr<json::object>& answer) {
-  const absl::Status& why = answer.status();
-  if (absl::StrContains(why.message(), "authentication is not enabled")) {
-    users_off_ = true;
-    return absl::OkStatus();
-  }
-  if (absl::IsInvalidArgument(why) || absl::IsFailedPrecondition(why) ||
-      absl::IsPermissionDenied(why)) {
-    return absl::UnauthenticatedError(
-        absl::StrCat("user \"", options_.user, "\": ", why.message()));
-  }
-  if (!answer.ok()) return why;
-  std::string token = JsonText(*answer, "token");
-  if (token.empty()) return absl::UnavailableError("etcd gave no token");
-  token_ = std::move(token);
-  return absl::OkStatus();
-}
-
-// One that may have to be asked again, with a new token.
-struct EtcdGateway::Question {
-  std::string target;
-  json::object body;
-  TimePoint deadline;
-  Done done;
-  bool logged_in = false;  // it has waited for a login
-};
 
 void EtcdGateway::Ask(std::string target, json::object body, Duration limit, Done done) {
   std::string key = WrittenKeyOf(body);
@@ -358,67 +277,8 @@ void EtcdGateway::RetryRefusedWrite(const std::string& own_key, Duration limit, 
 
 void EtcdGateway::Request(std::string target, json::object body, Duration limit, Done done) {
   if (options_.user.empty())
-    return Send({.target = std::move(target), .limit = limit}, body, std::move(done));
-  auto question = std::make_shared<Question>(Question{.target = std::move(target),
-                                                      .body = std::move(body),
-                                                      .deadline = clock_->Now() + limit,
-                                                      .done = std::move(done)});
-  SendWithToken(question);
-}
-
-void EtcdGateway::SendWithToken(const std::shared_ptr<Question>& question) {
-  if (token_.empty() && !users_off_) return AwaitLogin(question);
-  Send({.target = question->target, .authorization = token_, .limit = question->deadline - Now()},
-       question->body, [this, question, sent = token_](absl::StatusOr<json::object> answer) {
-         if (absl::IsPermissionDenied(answer.status()))
-           return question->done(WithDeniedKeys(answer.status(), question->body));
-         if (!NeedsNewToken(answer.status())) return question->done(std::move(answer));
-         if (sent == token_) {  // otherwise another request has already replaced it
-           token_.clear();
-           users_off_ = false;
-         }
-         if (!question->logged_in) return SendWithToken(question);
-         // The password was right, but etcd has restarted or changed its users since the login.
-         const auto why = answer.status().message();
-         const bool stale =
-             absl::StrContains(why, "auth token") || absl::StrContains(why, "auth store");
-         question->done(stale ? absl::UnavailableError(why) : answer.status());
-       });
-}
-
-void EtcdGateway::AwaitLogin(const std::shared_ptr<Question>& question) {
-  constexpr std::chrono::seconds kShortestConnectLimit{2};
-  question->logged_in = true;
-  const auto waiter = waiters_.insert(waiters_.end(), Waiter{question, endpoint_});
-  waiter->timer = std::make_unique<LoopTimer>(io_, *clock_, [this, waiter] {
-    const Waiter late = std::move(*waiter);
-    waiters_.erase(waiter);
-    LeaveEndpoint(late.endpoint);
-    late.question->done(absl::DeadlineExceededError(
-        absl::StrCat(options_.endpoints[late.endpoint], ": no answer in time to the login")));
-  });
-  waiter->timer->Set(question->deadline);
-  if (logins_.insert(endpoint_).second)
-    Login(std::max<Duration>(question->deadline - Now(), kShortestConnectLimit));
-}
-
-// A token is valid at all endpoints, while an error concerns only the requests that wait for its own.
-void EtcdGateway::ResumeWaiters(size_t endpoint, const absl::Status& login) {
-  std::vector<std::shared_ptr<Question>> resumed;
-  waiters_.remove_if([&](const Waiter& waiter) {
-    if (!login.ok() && waiter.endpoint != endpoint) return false;
-    resumed.push_back(waiter.question);
-    return true;
-  });
-  const std::weak_ptr<bool> alive = alive_;
-  for (const std::shared_ptr<Question>& question : resumed) {
-    if (alive.expired()) return;
-    if (login.ok()) {
-      SendWithToken(question);
-    } else {
-      question->done(login);
-    }
-  }
+    return Send(endpoint_, {.target = std::move(target), .limit = limit}, body, std::move(done));
+  login_.Ask(std::move(target), std::move(body), limit, std::move(done));
 }
 
 namespace {
@@ -492,7 +352,7 @@ std::unique_ptr<HttpExchange> EtcdGateway::Open(
   stream->Start(*http_, {.origin = options_.endpoints[endpoint_],
                          .target = std::move(target),
                          .body = json::serialize(body),
-                         .authorization = token_,
+                         .authorization = login_.token(),
                          // Otherwise a member that is cut off from the others says nothing.
                          .fields = {{"Grpc-Metadata-hasleader", "true"}},
                          .limit = limit,

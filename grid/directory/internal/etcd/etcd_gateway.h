@@ -1,5 +1,5 @@
-// EtcdGateway: sends requests to etcd's HTTP/JSON gateway. It chooses the endpoint, logs in and
-// renews the token, and converts errors to statuses.
+// EtcdGateway: sends requests to etcd's HTTP/JSON gateway. It chooses the endpoint, and converts
+// errors to statuses.
 //
 // In its JSON, keys and values are base64, and 64-bit numbers are text. Internal to the etcd
 // backend; belongs to its thread.
@@ -12,10 +12,8 @@
 #include <boost/json/value.hpp>
 #include <chrono>
 #include <cstdint>
-#include <list>
 #include <map>
 #include <memory>
-#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -29,9 +27,9 @@
 #include "grid/base/log_limit.h"
 #include "grid/directory/etcd_directory.h"
 #include "grid/directory/internal/client/request_turns.h"
+#include "grid/directory/internal/etcd/etcd_login.h"
 #include "grid/directory/internal/json_fields.h"
 #include "grid/directory/state_store.h"
-#include "grid/loop/loop_timer.h"
 #include "grid/transport/http_client.h"
 
 namespace grid::internal {
@@ -44,7 +42,7 @@ absl::StatusOr<json::object> EtcdParse(std::string_view text);
 
 class EtcdGateway {
  public:
-  using Done = absl::AnyInvocable<void(absl::StatusOr<json::object>)>;
+  using Done = EtcdLogin::Done;
 
   // kInvalidArgument names the option or the file. `io` runs its thread.
   static absl::StatusOr<std::shared_ptr<EtcdGateway>> Make(EtcdOptions etcd,
@@ -59,6 +57,8 @@ class EtcdGateway {
   // all if the gateway is destroyed before. Requests share one login for each endpoint, which
   // goes on when they have timed out.
   void Ask(std::string target, json::object body, Duration limit, Done done);
+  // One exchange with the endpoint of this index, without a login.
+  void Send(size_t endpoint, HttpPost post, const json::object& body, Done done);
 
   // If this etcd has refused a write (RefusedWrites), tries whether it still does, without changing a
   // key. This user may write `own_key`. Call it at least once in each `period`.
@@ -112,31 +112,11 @@ class EtcdGateway {
   HttpStats http() const { return http_->Stats(); }
 
  private:
-  struct Question;
-  // A request that needs a token. The timer ends its wait at its deadline.
-  struct Waiter {
-    std::shared_ptr<Question> question;
-    size_t endpoint;
-    std::unique_ptr<LoopTimer> timer = nullptr;
-  };
-
-  static constexpr std::chrono::seconds kFirstLoginLimit{30}, kLongestLoginLimit{120};
-  // No other endpoint makes up for a lost login, so the first one must end before the lease does.
-  static constexpr std::chrono::seconds kFirstLoginLimitOfSoleEndpoint{5};
-
   // Ask, without noting a write.
   void Request(std::string target, json::object body, Duration limit, Done done);
   void NoteWrite(std::string key, const absl::Status& result, Duration kept_for);
-  void SendWithToken(const std::shared_ptr<Question>& question);
-  void AwaitLogin(const std::shared_ptr<Question>& question);
-  void Login(Duration connect_limit);
-  // Takes the token from the response to a login, or returns why there is none.
-  absl::Status TakeToken(const absl::StatusOr<json::object>& answer);
-  void ResumeWaiters(size_t endpoint, const absl::Status& login);
   // For an error that plain HTTP causes at a port with TLS. No effect once etcd has responded.
   absl::Status WithTlsHint(const absl::Status& error, size_t endpoint) const;
-  // Sends `body` to the present endpoint.
-  void Send(HttpPost post, const json::object& body, Done done);
 
   boost::asio::io_context& io_;
   const std::shared_ptr<Clock> clock_;
@@ -149,13 +129,7 @@ class EtcdGateway {
   int failed_watches_ = 0;  // in a row, of the present form
   RequestTurns turns_{*clock_, options_.max_requests};
   size_t endpoint_ = 0;
-  std::string token_;
-  std::set<size_t> logins_;  // the endpoints with a login in flight
-  const Duration first_login_limit_ =
-      options_.endpoints.size() > 1 ? kFirstLoginLimit : kFirstLoginLimitOfSoleEndpoint;
-  Duration login_limit_ = first_login_limit_;
-  std::list<Waiter> waiters_;
-  bool users_off_ = false;  // etcd has said that authentication is off
+  EtcdLogin login_{io_, *this};
   std::map<uint64_t, std::unique_ptr<HttpExchange>> exchanges_;
   uint64_t last_exchange_ = 0;
   std::atomic<uint64_t> cluster_id_{0};
