@@ -121,8 +121,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
         deadline_(clock_->Now() + post_.limit),
         connector_(io, *clock_, SocketOptions()),
         timer_(io, *clock_, [this] { OnTimeout(); }) {
-    timer_.Set(limits_connect() ? std::min(deadline_, clock_->Now() + post_.connect_limit)
-                                : deadline_);
+    timer_.Set(deadline_);
   }
 
   void Start() {
@@ -146,7 +145,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
   }
 
  private:
-  bool limits_connect() const { return post_.connect_limit.count() != 0; }
+  bool limits_connect() const { return post_.connect_limit.count() != 0 && done_ != nullptr; }
   static std::string Chunk(std::string_view data) {
     return absl::StrCat(absl::Hex(data.size()), "\r\n", Piece(data), "\r\n");
   }
@@ -167,7 +166,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
   asio::awaitable<absl::StatusOr<int>> Talk() {
     absl::StatusOr<HostUrl> url = ParseHostUrl(post_.origin);
     if (!url.ok()) co_return url.status();
-    if (!limits_connect()) channel_ = idle_->Take(post_.origin, clock_->Now());
+    if (post_.may_reuse) channel_ = idle_->Take(post_.origin, clock_->Now());
     if (channel_ != nullptr) {
       absl::StatusOr<int> code = co_await Ask(*url);
       // Closed by the server in the very moment.
@@ -175,6 +174,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
       if (!again) co_return code;
     }
     ++idle_->opened;
+    if (limits_connect()) timer_.Set(std::min(deadline_, clock_->Now() + post_.connect_limit));
     absl::StatusOr<Channel::Socket> socket =
         co_await connector_.Connect(url->destination(), url->port);
     if (!socket.ok()) co_return socket.status();
@@ -192,7 +192,7 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
           co_await HandshakeTlsClient(*channel_->tls(), url->host, certificates_->verify_server());
       if (!secured.ok()) co_return secured;
     }
-    if (limits_connect() && done_ != nullptr) timer_.Set(deadline_);
+    if (limits_connect()) timer_.Set(deadline_);
     co_return co_await Ask(*url);
   }
 

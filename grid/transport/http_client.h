@@ -48,9 +48,10 @@ struct HttpPost {
   // Gets each header field of the response, before its body. Must not destroy the exchange.
   std::function<void(std::string_view name, std::string_view value)> on_field = {};
   std::string method = "POST";
-  // If not 0, the exchange opens a new connection, and fails unless that and TLS take at most this time. A
-  // request with a long `limit` then does not wait for a server that it has never reached.
+  // If not 0, the limit for opening a new connection, with TLS. A request with a long `limit` then does
+  // not wait for a server that it has never reached.
   Duration connect_limit = {};
+  bool may_reuse = true;  // an idle connection
 };
 
 namespace internal {

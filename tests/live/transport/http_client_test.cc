@@ -1,4 +1,4 @@
-// The HTTP client: the servers that it trusts under TLS, and duplex requests.
+// The HTTP client: the servers that it trusts under TLS, duplex requests, and the limit on connecting.
 #include "grid/transport/http_client.h"
 
 #include <gmock/gmock.h>
@@ -7,6 +7,7 @@
 #include <future>
 #include <string>
 
+#include "grid/testing/virtual_clock.h"
 #include "tests/live/raw_socket.h"
 #include "tests/live/test_certificates.h"
 #include "tests/live/transport_kit.h"
@@ -121,6 +122,72 @@ TEST(HttpClientDuplex, AChunkIsDroppedBeforeTheResponseAndDuringAnotherWrite) {
     client = nullptr;
   });
   EXPECT_EQ(connection.ReadAll(), "");
+}
+
+class HttpClientConnectLimit : public ::testing::Test {
+ protected:
+  HttpClientConnectLimit() {
+    thread_.Run([&] { client_ = MakeHttpClient(thread_.io(), clock_, {}).value(); });
+  }
+  ~HttpClientConnectLimit() override {
+    thread_.Run([&] {
+      exchange_ = nullptr;
+      client_ = nullptr;
+    });
+  }
+
+  void Post(const std::string& scheme, bool may_reuse = true) {
+    thread_.Run([&] {
+      result_ = {};
+      exchange_ = client_->Post(
+          {.origin = scheme + "://127.0.0.1:" + std::to_string(server_.port()),
+           .target = "/",
+           .body = "body",
+           .limit = std::chrono::hours(1),
+           .idempotent = true,
+           .connect_limit = std::chrono::seconds(2),
+           .may_reuse = may_reuse},
+          [](std::string_view) {},
+          [&](const absl::StatusOr<int>& code) { result_.set_value(code.status()); });
+    });
+  }
+  // Lets the limit on connecting pass, and returns the result of the exchange.
+  absl::Status ResultAfterTheLimit(RawSocket* responder) {
+    thread_.Run([&] { clock_->Advance(std::chrono::seconds(3)); });
+    if (responder != nullptr) responder->Send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
+    std::future<absl::Status> result = result_.get_future();
+    if (result.wait_for(kPatience) != std::future_status::ready) return absl::UnknownError("none");
+    return result.get();
+  }
+  void ExpectSlowExchangeOn(RawSocket& connection) {
+    EXPECT_THAT(connection.ReadUntil("body"), HasSubstr("POST"));
+    EXPECT_EQ(ResultAfterTheLimit(&connection), absl::OkStatus());
+  }
+
+  RawServer server_;
+  const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
+  IoThread thread_;
+  std::unique_ptr<HttpClient> client_;
+  std::unique_ptr<HttpExchange> exchange_;
+  std::promise<absl::Status> result_;
+};
+
+TEST_F(HttpClientConnectLimit, AnIdleConnectionIsUsedUnlessTheRequestForbidsIt) {
+  Post("http");
+  RawSocket first = server_.Accept();
+  ExpectSlowExchangeOn(first);
+  Post("http");
+  ExpectSlowExchangeOn(first);
+  Post("http", /*may_reuse=*/false);
+  RawSocket second = server_.Accept();
+  ExpectSlowExchangeOn(second);
+}
+
+TEST_F(HttpClientConnectLimit, ANewConnectionWhoseHandshakeHangsEndsAtTheLimit) {
+  Post("https");
+  RawSocket silent = server_.Accept();
+  silent.Read(1);
+  EXPECT_EQ(ResultAfterTheLimit(nullptr).code(), absl::StatusCode::kDeadlineExceeded);
 }
 
 }  // namespace

@@ -162,6 +162,8 @@ TEST_F(EtcdGatewayTest, ALostLoginAtTheOnlyEndpointEndsWithinTheLease_AndTheNext
   Begin(seconds(2));
   ASSERT_THAT(Targets(), ElementsAre(kLogin, kLogin));
   EXPECT_EQ(http_->asked[1].limit, seconds(30));
+  EXPECT_TRUE(http_->asked[0].may_reuse);
+  EXPECT_FALSE(http_->asked[1].may_reuse) << "an idle connection may be as dead as the first";
 }
 
 TEST_F(EtcdGatewayTest, WithoutUsersItGoesOnWithoutAToken) {

@@ -77,9 +77,10 @@ void EtcdLogin::Login(Duration connect_limit) {
     }
     ResumeWaiters(endpoint, TakeToken(answer));
   };
-  gateway_.Send(endpoint,
-                {.target = "/v3/auth/authenticate", .limit = limit, .connect_limit = connect_limit},
-                {{"name", options_.user}, {"password", password}}, done);
+  HttpPost post{.target = "/v3/auth/authenticate", .limit = limit, .connect_limit = connect_limit};
+  // Connect again after a timeout, because the other idle connections may be dead too.
+  post.may_reuse = limit_ == first_limit_;
+  gateway_.Send(endpoint, std::move(post), {{"name", options_.user}, {"password", password}}, done);
 }
 
 absl::Status EtcdLogin::TakeToken(const absl::StatusOr<json::object>& answer) {
