@@ -113,8 +113,12 @@ void RereadFolder(const std::string& path) {
   const bool in_use = threads != opened.threads.end() && !threads->second.expired();
   // Replace an id only at the second miss, because a restore may be about to bring it back.
   const bool make_id = in_use && known.lacks_id;
+  const bool had_id = !known.last.id.empty();
   lock.unlock();
-  const absl::StatusOr<StateFolder> found = InspectFolder(path, make_id);
+  // Write nothing into a bare mount point, because some file systems mount only on an empty folder.
+  std::error_code ignored;
+  const absl::StatusOr<StateFolder> found =
+      InspectFolder(path, make_id && !(had_id && std::filesystem::is_empty(path, ignored)));
   lock.lock();
   known.reader = 0;
   known.lacks_id = absl::IsNotFound(found.status());

@@ -64,7 +64,10 @@ TEST(StateFoldersTest, TheIdFollowsAnUnmountAndAMount) {
     fs::create_directory(emptied);
     fs::remove_all(gone);
     Await([&] { return IdOf(emptied) != id && IdOf(gone) == "missing"; });
-    Require(IdOf(emptied).size() == 16 && !fs::exists(gone));
+    Require(IdOf(emptied) == "missing" && fs::is_empty(emptied) && !fs::exists(gone));
+    Require(first->Save(N("r/k/a"), 1, "7", asio::use_future).get().ok());
+    Await([&] { return IdOf(emptied).size() == 16; });
+    Require(IdOf(emptied) != id);
     fs::rename(emptied + ".shared/!id", emptied + "/!id");
     Await([&] { return IdOf(emptied) == id; });
   });
@@ -86,6 +89,7 @@ TEST(StateFoldersTest, ANewIdIsOmittedOnlyBesideAnOlderMemberThatStatesTheFormer
       return settings.contains(folder);
     };
     Require(is_stated_beside(former, true));
+    Require(store->Save(N("r/k/a"), 1, "7", asio::use_future).get().ok());
     fs::remove(folder + "/!id");
     Await([&] { return IdOf(folder) != former; });
     Require(!is_stated_beside(former, true));
