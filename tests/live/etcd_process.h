@@ -74,6 +74,12 @@ class EtcdProcess {
     process_->Signal(SIGKILL);
     process_->Wait(std::chrono::seconds(5));
   }
+  // Starts again without any data, so that its log is as short as that of a restored etcd.
+  void Replace() {
+    Kill();
+    std::filesystem::remove_all(folder_.File("data"));
+    Start();
+  }
   void Signal(int signal) { process_->Signal(signal); }
   uint16_t port() const { return port_; }
   std::string url() const { return absl::StrCat(scheme_, "://", address()); }

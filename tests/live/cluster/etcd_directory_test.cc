@@ -179,6 +179,60 @@ absl::Status ReadyStatus(EtcdOptions etcd) {
   return ready.value_or(absl::InternalError("never completed"));
 }
 
+// Sends single requests to an etcd.
+class EtcdCaller {
+ public:
+  explicit EtcdCaller(EtcdOptions etcd) {
+    IoStrand::Of(io_).DriveByThisThread();
+    gateway_ = internal::EtcdGateway::Make(std::move(etcd), io_, RealClock(), log).value();
+  }
+  ~EtcdCaller() { io_.stop(); }
+
+  absl::Status Ask(const char* target, boost::json::object body, Duration limit = seconds(20)) {
+    std::optional<absl::Status> answered;
+    gateway_->Ask(target, std::move(body), limit,
+                  [&](const auto& answer) { answered = answer.status(); });
+    RunIo(
+        io_, [&] { return answered.has_value(); }, limit + seconds(30));
+    return answered.value_or(absl::InternalError("never completed"));
+  }
+
+  const std::shared_ptr<testing::CaptureLog> log =
+      std::make_shared<testing::CaptureLog>(RealClock());
+
+ private:
+  asio::io_context io_;
+  const asio::executor_work_guard<asio::io_context::executor_type> work_{io_.get_executor()};
+  std::shared_ptr<internal::EtcdGateway> gateway_;
+};
+
+void AddRootUser(const Etcd& etcd) {
+  ASSERT_TRUE(ReadyStatus({.endpoints = {etcd.url()}}).ok());
+  EtcdCaller caller({.endpoints = {etcd.url()}});
+  absl::Status status = caller.Ask("/v3/auth/role/add", {{"name", "root"}});
+  status.Update(caller.Ask("/v3/auth/user/add", {{"name", "root"}, {"password", "secret"}}));
+  status.Update(caller.Ask("/v3/auth/user/grant", {{"user", "root"}, {"role", "root"}}));
+  status.Update(caller.Ask("/v3/auth/enable", {}));
+  ASSERT_TRUE(status.ok()) << status;
+}
+
+TEST(EtcdSecurityTest, ATokenFromBeforeARestoreIsReplaced) {
+  Etcd etcd({"--bcrypt-cost", "4"});
+  AddRootUser(etcd);
+  const EtcdOptions root{.endpoints = {etcd.url()}, .user = "root", .password = "secret"};
+  const boost::json::object key{{"key", "eA=="}};
+  // A token holds the length of etcd's log at its login.
+  EtcdCaller writer(root), caller(root);
+  for (int i = 0; i < 50; ++i) ASSERT_TRUE(writer.Ask("/v3/kv/put", key).ok());
+  ASSERT_TRUE(caller.Ask("/v3/kv/range", key).ok());
+  etcd.Replace();
+  AddRootUser(etcd);
+  absl::Status read = absl::UnknownError("not asked");
+  for (int i = 0; i < 60 && !read.ok(); ++i) read = caller.Ask("/v3/kv/range", key, seconds(1));
+  EXPECT_TRUE(read.ok()) << read;
+  EXPECT_EQ(caller.log->Count("logging in again"), 1u);
+}
+
 TEST(EtcdSecurityTest, Tls_UnknownAuthorityIsAClearError) {
   live::TestCertificates pki("authority"), other("other");
   const live::CertificateFiles server = pki.Issue("etcd", "DNS:localhost,IP:127.0.0.1");
@@ -193,25 +247,7 @@ TEST(EtcdSecurityTest, Tls_UnknownAuthorityIsAClearError) {
 
 TEST(EtcdSecurityTest, WrongPasswordIsAClearError_AndTheRightOneWorks) {
   Etcd etcd;
-  ASSERT_TRUE(ReadyStatus({.endpoints = {etcd.url()}}).ok());
-  StoppedAtEnd io;
-  IoStrand::Of(io).DriveByThisThread();
-  auto http = MakeHttpClient(io, RealClock(), {});
-  ASSERT_TRUE(http.ok());
-  internal::EtcdGateway gateway(io, RealClock(), {.endpoints = {etcd.url()}}, *std::move(http));
-  const auto ask = [&](const char* target, boost::json::object body) {
-    std::optional<absl::Status> answered;
-    gateway.Ask(target, std::move(body), seconds(10),
-                [&](const auto& answer) { answered = answer.status(); });
-    RunIo(
-        io, [&] { return answered.has_value(); }, seconds(15));
-    return answered.value_or(absl::InternalError("never completed"));
-  };
-  absl::Status status = ask("/v3/auth/role/add", {{"name", "root"}});
-  status.Update(ask("/v3/auth/user/add", {{"name", "root"}, {"password", "secret"}}));
-  status.Update(ask("/v3/auth/user/grant", {{"user", "root"}, {"role", "root"}}));
-  status.Update(ask("/v3/auth/enable", {}));
-  ASSERT_TRUE(status.ok()) << status;
+  AddRootUser(etcd);
   EXPECT_TRUE(ReadyStatus({.endpoints = {etcd.url()}, .user = "root", .password = "secret"}).ok());
   const absl::Status wrong =
       ReadyStatus({.endpoints = {etcd.url()}, .user = "root", .password = "guess"});

@@ -166,6 +166,37 @@ TEST_F(EtcdGatewayTest, ALostLoginAtTheOnlyEndpointEndsWithinTheLease_AndTheNext
   EXPECT_FALSE(http_->asked[1].may_reuse) << "an idle connection may be as dead as the first";
 }
 
+TEST_F(EtcdGatewayTest, ATokenThatEtcdIgnoresIsReplaced) {
+  EXPECT_TRUE(Ask({kToken, kDone}).ok());
+  EXPECT_TRUE(absl::IsDeadlineExceeded(Ask({kTimedOut, kDone, kTimedOut})));
+  EXPECT_EQ(http_->asked.at(3).authorization, "");
+  EXPECT_EQ(http_->asked.at(4).authorization, "t");
+  EXPECT_TRUE(Ask({{200, R"({"token":"new"})"}, kDone}).ok());
+  EXPECT_EQ(http_->asked.back().authorization, "new");
+}
+
+TEST_F(EtcdGatewayTest, AHungOrRecoveredEtcdGetsFewChecksAndNoLogin) {
+  EXPECT_TRUE(Ask({kToken, kDone}).ok());
+  for (const auto& answers : {std::vector{kTimedOut, kTimedOut}, {kTimedOut, kDone, kDone}}) {
+    EXPECT_TRUE(absl::IsDeadlineExceeded(Ask(answers)));
+    EXPECT_TRUE(absl::IsDeadlineExceeded(Ask({kTimedOut})));
+    Wait(seconds(6));
+  }
+  EXPECT_TRUE(Ask({kDone}).ok());
+  EXPECT_THAT(Targets(), ::testing::Contains(kLogin).Times(1));
+}
+
+TEST_F(EtcdGatewayTest, TheCheckOfATokenStaysAtOneEndpoint_AndAllowsForItsSlowness) {
+  Begin(seconds(2));
+  RespondTo(0, kToken);
+  RespondTo(1, kTimedOut);
+  Wait(seconds(1));
+  gateway_->LeaveEndpoint(gateway_->endpoint());
+  RespondTo(2, kDone);
+  EXPECT_EQ(http_->asked.at(3).origin, http_->asked[2].origin);
+  EXPECT_EQ(http_->asked[3].limit, seconds(6));
+}
+
 TEST_F(EtcdGatewayTest, WithoutUsersItGoesOnWithoutAToken) {
   const Said off{400, R"({"error":"etcdserver: authentication is not enabled","code":9})"};
   EXPECT_TRUE(Ask({off, kDone}).ok());

@@ -19,6 +19,7 @@ struct Said {
   int code;
   std::string body;
 };
+inline const Said kTimedOut{0, ""};
 
 // Answers with what it was given, in order.
 class FakeHttp final : public HttpClient {
@@ -29,6 +30,7 @@ class FakeHttp final : public HttpClient {
     asked.push_back(std::move(post));
     waiting.push_back([on_part = std::move(on_part), done = std::move(done)](Said said) mutable {
       on_part(said.body);
+      if (said.code == kTimedOut.code) return done(absl::DeadlineExceededError("timed out"));
       done(said.code);
     });
     return std::make_unique<HttpExchange>();

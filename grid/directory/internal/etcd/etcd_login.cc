@@ -104,6 +104,7 @@ absl::Status EtcdLogin::TakeToken(const absl::StatusOr<json::object>& answer) {
 void EtcdLogin::SendWithToken(const std::shared_ptr<Question>& question) {
   if (token_.empty() && !users_off_) return AwaitLogin(question);
   auto done = [this, question, sent = token_](absl::StatusOr<json::object> answer) {
+    if (absl::IsDeadlineExceeded(answer.status())) CheckToken();
     if (absl::IsPermissionDenied(answer.status()))
       return question->done(WithDeniedKeys(answer.status(), question->body));
     if (!NeedsNewToken(answer.status())) return question->done(std::move(answer));
@@ -121,6 +122,30 @@ void EtcdLogin::SendWithToken(const std::shared_ptr<Question>& question) {
   gateway_.Send(gateway_.endpoint(),
                 {.target = question->target, .authorization = token_, .limit = left},
                 question->body, std::move(done));
+}
+
+// Drops the token if etcd serves an empty local transaction without it, but not with it. A restored etcd
+// leaves requests with an older token waiting. A slow etcd delays both alike, and so gets no login.
+void EtcdLogin::CheckToken() {
+  static constexpr std::chrono::seconds kLimit{2}, kPause{6};
+  const TimePoint began = gateway_.Now();
+  if (token_.empty() || began < next_check_) return;
+  next_check_ = began + kPause;
+  auto with_token = [this, token = token_](const auto& answer) {
+    if (!absl::IsDeadlineExceeded(answer.status()) || token != token_) return;
+    gateway_.Warn(
+        "etcd ignores requests with the auth token, as after a restore; logging in again");
+    token_.clear();
+    next_check_ = gateway_.Now() + kFirstLoginLimit;
+  };
+  auto without_token = [this, began, with_token,
+                        endpoint = gateway_.endpoint()](const auto& answer) {
+    if (!answer.ok() && !NeedsNewToken(answer.status())) return;
+    const Duration limit = kLimit + 4 * (gateway_.Now() - began);
+    gateway_.Send(endpoint, {.target = "/v3/kv/txn", .authorization = token_, .limit = limit}, {},
+                  with_token);
+  };
+  gateway_.Send(gateway_.endpoint(), {.target = "/v3/kv/txn", .limit = kLimit}, {}, without_token);
 }
 
 void EtcdLogin::AwaitLogin(const std::shared_ptr<Question>& question) {

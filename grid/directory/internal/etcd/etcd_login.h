@@ -45,6 +45,7 @@ class EtcdLogin {
   };
 
   void SendWithToken(const std::shared_ptr<Question>& question);
+  void CheckToken();
   void AwaitLogin(const std::shared_ptr<Question>& question);
   void Login(Duration connect_limit);
   // Takes the token from the response to a login, or returns why there is none.
@@ -58,7 +59,8 @@ class EtcdLogin {
   bool users_off_ = false;      // etcd has said that authentication is off
   std::set<size_t> in_flight_;  // the endpoints with a login
   const Duration first_limit_;
-  Duration limit_ = first_limit_;  // of the next login
+  Duration limit_ = first_limit_;            // of the next login
+  TimePoint next_check_ = TimePoint::min();  // of the token
   std::list<Waiter> waiters_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
 };
