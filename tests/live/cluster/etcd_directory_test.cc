@@ -344,6 +344,21 @@ TEST(EtcdSecurityTest, OptionsAreNamed) {
   EXPECT_FALSE(ReadyStatus({.endpoints = {"http://a:1"}, .user = "u"}).ok());
 }
 
+TEST_P(EtcdDirectoryTest, ADeletedMemberKeyEndsTheTokensBeforeTheNamesAreFree) {
+  const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+  Make({.adjust = [log](int, DirectoryOptions& options) { options.log = log; }});
+  const Held held = Register(0, "r/k/a");
+  ASSERT_TRUE(held.ok());
+  const std::string key = internal::EtcdBase64("grid/!member/" + world().MemberName(0));
+  EtcdCaller caller({.endpoints = {etcd_world().etcd().url()}});
+  ASSERT_TRUE(caller.Ask("/v3/kv/deleterange", {{"key", key}}).ok());
+  ASSERT_TRUE(world().RunUntil([&] { return !held->token().valid(); }, lease() * 3));
+  EXPECT_EQ(Names(1, Under("r")), "r/k/a");
+  EXPECT_GE(log->Count("key in etcd was deleted"), 1u);
+  const Held again = RegisterOnceFree(0, "r/k/a", lease() * 3);
+  EXPECT_TRUE(again.ok()) << again.status();
+}
+
 TEST(EtcdSessionTest, ASuccessorWithoutProofGetsTheSession_OnceItsPredecessorHasYielded) {
   Etcd etcd;
   StoppedAtEnd io;

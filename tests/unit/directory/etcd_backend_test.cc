@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "grid/directory/internal/etcd/refused_writes.h"
 #include "grid/loop/io_strand.h"
 #include "grid/testing/virtual_clock.h"
@@ -110,6 +111,19 @@ class EtcdBackendTest : public ::testing::Test {
   static std::string RangeWith(const std::string& value) {
     return R"({"kvs":[{"value":")" + EtcdBase64(value) + R"("}]})";
   }
+  // The member's key has these revisions after OpenSession.
+  static Said MemberKeyAt(int created = 3, int changed = 3) {
+    return {200, absl::StrCat(R"({"kvs":[{"create_revision":)", created, R"(,"mod_revision":)",
+                              changed, "}]}")};
+  }
+  // A renewal succeeds, finds no successor, and reads the member's key.
+  void RenewAndFind(const Said& member_key) {
+    Renew(1);
+    Answer({200, R"({"result":{"TTL":"6"}})"});
+    AnswerFirst({200, "{}"});
+    Answer(member_key);
+    EXPECT_TRUE(status_.ok()) << status_;
+  }
   // Request 1 of incarnation 1 has registered r/k/a at revision 5.
   static std::string RangeWithRegistration() {
     return R"({"kvs":[{"create_revision":"5","key":")" + EtcdBase64("p/r/k/a!") + R"(","value":")" +
@@ -162,6 +176,7 @@ TEST_F(EtcdBackendTest, ARefusedWriteCountsUntilItsRetrySucceeds_AndADeniedKeyFo
   const auto renew_and_retry = [&](const Said& retry) {
     backend_->Renew({.member = "http://a:1", .incarnation = 1}, seconds(1), [](const auto&) {});
     Answer({200, R"({"result":{"TTL":"6"}})"});
+    AnswerFirst(MemberKeyAt());
     Answer(retry);
     testing::RunFor(io_, *clock_, seconds(40));
     return refused();
@@ -307,13 +322,41 @@ TEST_F(EtcdBackendTest, ASessionContinuesIfItsSuccessorHasGone) {
   OpenSession(1);
   Renew(1);
   Answer(renewed);
-  Answer({200, RangeWith(R"({"incarnation":2})")});
+  AnswerFirst({200, RangeWith(R"({"incarnation":2})")});
+  Answer(MemberKeyAt());
   Renew(1);
   EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64("p/!successor/http://a:1")));
   Answer({200, "{}"});
   EXPECT_EQ(http_->asked.back().target, "/v3/lease/keepalive");
   Answer(renewed);
   EXPECT_TRUE(status_.ok()) << status_;
+}
+
+TEST_F(EtcdBackendTest, ASessionEndsWithItsMemberKey_AndItsLeaseIsLeftToExpire) {
+  for (const Said& lost : {Said{200, "{}"}, MemberKeyAt(9, 9), MemberKeyAt(3, 2)}) {
+    OpenSession(1);
+    for (const Said& found : {MemberKeyAt(), MemberKeyAt(3, 4), kAway, lost}) {
+      clock_->Advance(seconds(6));
+      RenewAndFind(found);
+    }
+    Renew(1);
+    EXPECT_EQ(http_->asked.back().target, "/v3/kv/range");
+    Answer(lost);
+    EXPECT_EQ(status_, absl::AbortedError("this member's key in etcd was deleted or restored"));
+    EXPECT_TRUE(http_->waiting.empty());
+  }
+}
+
+// A new lease for the same incarnation would keep tokens valid whose keys expire with the old lease.
+TEST_F(EtcdBackendTest, ARegistrationThatMissesTheMemberKeyEndsTheSession) {
+  OpenSession(1);
+  RenewAndFind(MemberKeyAt());
+  Register(1);
+  Answer({200, InTransaction("{}")});
+  RenewAndFind({200, "{}"});
+  Renew(1);
+  Answer({200, "{}"});
+  EXPECT_TRUE(absl::IsAborted(status_)) << status_;
 }
 
 TEST_F(EtcdBackendTest, ARetriedRegistrationAdoptsTheKeyOfItsFirstAttempt) {

@@ -56,8 +56,11 @@ struct EtcdBackend::Opening {
 
 void EtcdBackend::Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
   if (successor_ > call.incarnation) return Yield(std::move(call), limit, std::move(done));
-  if (lease_ != 0 && incarnation_ == call.incarnation)
+  if (lease_ != 0 && incarnation_ == call.incarnation) {
+    // Let a lease without its key expire. Revoking it would free names whose holders still run.
+    if (member_.lost) return ExplainEnd(std::move(call), lease_, limit, std::move(done));
     return KeepAlive(std::move(call), limit, std::move(done));
+  }
   lease_ = 0;
   keys_.clear();
   Grant(std::make_shared<Opening>(Opening{
@@ -181,14 +184,28 @@ void EtcdBackend::KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> don
                     return ExplainEnd(std::move(call), lease, left, std::move(done));
                   }
                   // Once in a lease, and for the next renewal, so that none depends on a second request.
-                  if (call.process.id != 0 && gateway_->Now() >= look_at_) {
+                  if (gateway_->Now() >= look_at_) {
                     look_at_ = gateway_->Now() + std::chrono::seconds(ttl_s_);
-                    LookForSuccessor(call.member, left, [](const absl::Status&) {});
+                    if (call.process.id != 0)
+                      LookForSuccessor(call.member, left, [](const absl::Status&) {});
+                    CheckMemberKey(call.member, left);
                   }
                   gateway_->RetryRefusedWrite(MemberKey(prefix_, call.member), attempt_,
                                               std::chrono::seconds(ttl_s_));
                   done(LeaseGrant());
                 });
+}
+
+// A lease outlives a key that was deleted, or that a restore has set back.
+void EtcdBackend::CheckMemberKey(const std::string& member, Duration limit) {
+  auto check = [this, lease = lease_, known = member_](const auto& answer) {
+    if (!answer.ok() || lease != lease_) return;
+    member_.lost = std::ranges::none_of(Pairs(*answer), [&](const json::object& pair) {
+      return JsonNumber(pair, "create_revision") == known.created &&
+             JsonNumber(pair, "mod_revision") >= known.changed;
+    });
+  };
+  gateway_->Ask("/v3/kv/range", Range(MemberKey(prefix_, member)), limit, std::move(check));
 }
 
 // After kAborted a new incarnation begins. That would revoke the lease of a second process of our
@@ -210,7 +227,8 @@ void EtcdBackend::ExplainEnd(LeaseCall call, uint64_t lease, Duration limit,
 
 absl::Status EtcdBackend::Lapsed(uint64_t lease) {
   if (lease_ == lease) lease_ = 0;
-  return absl::AbortedError("etcd has ended the lease");
+  return absl::AbortedError(member_.lost ? "this member's key in etcd was deleted or restored"
+                                         : "etcd has ended the lease");
 }
 
 void EtcdBackend::End(LeaseCall call, Duration limit, StatusDone done) {
@@ -302,13 +320,13 @@ void EtcdBackend::RegisterNow(RegisterCall call, Duration limit, Done<Entry> don
                   if (Succeeded(*answer)) {
                     keys_[entry->epoch] = {key, Revision(*answer)};
                   } else {
-                    entry = Refused(call, mine, lease, *answer);
+                    entry = Refused(call, mine, *answer);
                   }
                   done(std::move(entry));
                 });
 }
 
-absl::StatusOr<Entry> EtcdBackend::Refused(const RegisterCall& call, bool mine, uint64_t lease,
+absl::StatusOr<Entry> EtcdBackend::Refused(const RegisterCall& call, bool mine,
                                            const json::object& answer) {
   std::optional<Entry> holder;
   bool member_there = false;
@@ -330,7 +348,11 @@ absl::StatusOr<Entry> EtcdBackend::Refused(const RegisterCall& call, bool mine, 
     if (conflict && !holder.has_value()) holder = std::move(other);
   }
   if (holder.has_value()) return AlreadyHeldError(*holder);
-  if (mine && !member_there) return Lapsed(lease);
+  if (mine && !member_there) {
+    // Let the next renewal end the session, because its lease and its other keys may still exist.
+    look_at_ = TimePoint::min();
+    return absl::AbortedError("etcd has no key of this member");
+  }
   // Gone between the two, not to be had before the tokens of those who held names have ended, or
   // outdated with another call.
   return absl::UnavailableError(

@@ -65,7 +65,8 @@ class EtcdBackend final : public DirectoryBackend {
   void LookForSuccessor(const std::string& member, Duration limit, StatusDone done);
   void Yield(LeaseCall call, Duration limit, Done<LeaseGrant> done);
   void KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> done);
-  // `lease` is gone: completes with the reason.
+  void CheckMemberKey(const std::string& member, Duration limit);
+  // `lease` or the member's key is gone: completes with the reason.
   void ExplainEnd(LeaseCall call, uint64_t lease, Duration limit, Done<LeaseGrant> done);
   void RegisterNow(RegisterCall call, Duration limit, Done<Entry> done);
   void UpdateNow(UpdateCall call, Duration limit, StatusDone done);
@@ -74,8 +75,7 @@ class EtcdBackend final : public DirectoryBackend {
   std::string KeyOf(const RegisterCall& call) const;
   // What the answer to a Register says that did not succeed: the entry, if an earlier attempt has
   // made it, or the reason.
-  absl::StatusOr<Entry> Refused(const RegisterCall& call, bool mine, uint64_t lease,
-                                const json::object& answer);
+  absl::StatusOr<Entry> Refused(const RegisterCall& call, bool mine, const json::object& answer);
   // The lease has gone, and our session with it.
   absl::Status Lapsed(uint64_t lease);
   void Remove(DeregisterCall call, Duration limit, StatusDone done);
@@ -97,13 +97,14 @@ class EtcdBackend final : public DirectoryBackend {
   struct {
     std::string value;
     uint64_t created = 0, changed = 0;  // revisions
+    bool lost = false;                  // etcd lacks it, or has another version
   } member_;
   std::set<uint64_t> registering_;  // requests whose transaction is under way
   // The revision that a registration without an answer has compared. As long as the member's key has
   // it, that registration may still be carried out.
   std::optional<uint64_t> unanswered_;
   uint64_t successor_ = 0;                // the incarnation in SuccessorKey, as last read
-  TimePoint look_at_ = TimePoint::min();  // when to read that key again
+  TimePoint look_at_ = TimePoint::min();  // when to read that key and the member's again
   uint64_t earlier_ = 0;                  // LeaseGrant::earlier
   // As last read. Registrations compare the revision of its key.
   struct {
