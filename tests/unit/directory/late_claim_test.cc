@@ -130,6 +130,33 @@ TEST_F(LateClaimTest, AnUpdateThatArrivesBeforeTheClaim_IsRepeated) {
   EXPECT_TRUE(updated.value().ok()) << updated.value();
 }
 
+TEST_F(LateClaimTest, AnUpdateEndsWithItsRegistration_WithTheStatusOfTheToken) {
+  table_.fresh = false;
+  Registration held = Hold("a/b/c");
+  table_.slow_renewals = true;
+  testing::Probe<absl::Status> updated("Update");
+  held.Update({{"a", "b"}}, seconds(60), updated.Handler());
+  ASSERT_TRUE(RunUntil([&] { return !held.token().valid(); }));
+  testing::Drain(io_);
+  ASSERT_TRUE(updated.done());
+  EXPECT_TRUE(absl::IsDeadlineExceeded(updated.value())) << updated.value();
+  EXPECT_EQ(updated.value(), held.token().why());
+  table_.update = nullptr;
+  table_.renewal = nullptr;
+}
+
+TEST_F(LateClaimTest, AnUpdateBeforeAReleaseFinishesItsAttempt_AndIsNotRepeated) {
+  table_.fresh = false;
+  for (const absl::Status& response : {absl::OkStatus(), absl::UnavailableError("away")}) {
+    testing::Probe<absl::Status> updated("Update");
+    Hold("a/b/c").Update({{"a", "b"}}, seconds(60), updated.Handler());
+    testing::Drain(io_);
+    std::exchange(table_.update, nullptr)(response);
+    ASSERT_TRUE(RunUntil([&] { return updated.done(); }));
+    EXPECT_TRUE(response.ok() ? updated.value().ok() : absl::IsCancelled(updated.value()));
+  }
+}
+
 // Otherwise the table would count one of one, and give away the name that is still held.
 TEST_F(LateClaimTest, ANameThatTheTableHasYetToRemove_DoesNotPassForTheMissingClaim) {
   const Registration held = Hold("a/b/c");

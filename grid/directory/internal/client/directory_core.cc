@@ -323,18 +323,23 @@ void DirectoryCore::Forget(RetryLoop* loop) { loops_.erase(loop->shared_from_thi
 
 // --- Running operations ---
 
-void DirectoryCore::Run(TimePoint deadline, Cancellation& cancellation, RetryLoop::Attempt attempt,
-                        RetryLoop::Done finished, bool shares_polling) {
+std::weak_ptr<RetryLoop> DirectoryCore::Run(TimePoint deadline, Cancellation& cancellation,
+                                            RetryLoop::Attempt attempt, RetryLoop::Done finished,
+                                            bool shares_polling) {
   GRID_INVARIANT(IoStrand::Of(io_).IsHeldByCaller());
-  if (stopped_) return finished(IoGate::StoppedError());
+  if (stopped_) {
+    finished(IoGate::StoppedError());
+    return {};
+  }
   if (stats_[&DirectoryStats::operations] >= options_.limits.max_operations) {
     ++stats_[&DirectoryStats::operation_limit];
-    return finished(absl::ResourceExhaustedError(
+    finished(absl::ResourceExhaustedError(
         absl::StrCat("too many directory operations in flight: the limit max_operations is ",
                      options_.limits.max_operations)));
+    return {};
   }
   ++stats_[&DirectoryStats::operations];
-  const std::weak_ptr<RetryLoop> loop =
+  std::weak_ptr<RetryLoop> loop =
       StartLoop(deadline, std::move(attempt),
                 [this, finished = std::move(finished)](absl::Status status) mutable {
                   --stats_[&DirectoryStats::operations];
@@ -344,6 +349,7 @@ void DirectoryCore::Run(TimePoint deadline, Cancellation& cancellation, RetryLoo
   cancellation.OnCancel([loop] {
     if (const auto running = loop.lock()) running->End(absl::CancelledError("cancelled"));
   });
+  return loop;
 }
 
 std::shared_ptr<RetryLoop> DirectoryCore::StartLoop(TimePoint deadline, RetryLoop::Attempt attempt,

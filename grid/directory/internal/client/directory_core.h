@@ -97,9 +97,10 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   void Log(LogLevel level, std::string_view what) const;
 
   // Starts an operation, which ends early when `cancellation` says so. `finished` is called once,
-  // with an error if it was refused: stopped, or too many.
-  void Run(TimePoint deadline, Cancellation& cancellation, RetryLoop::Attempt attempt,
-           RetryLoop::Done finished, bool shares_polling = false);
+  // with an error if it was refused: stopped, or too many. Returns its loop, if it was started.
+  std::weak_ptr<RetryLoop> Run(TimePoint deadline, Cancellation& cancellation,
+                               RetryLoop::Attempt attempt, RetryLoop::Done finished,
+                               bool shares_polling = false);
 
   // The session's lease runs.
   bool up() const { return up_; }

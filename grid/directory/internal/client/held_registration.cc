@@ -46,7 +46,7 @@ void HeldRegistration::Update(Attributes attributes, TimePoint deadline, Cancell
   updating_ = true;
   const auto values = std::make_shared<const Attributes>(std::move(attributes));
   auto attempt = [self = shared_from_this(), values](Duration limit, RetryLoop::Done done) {
-    if (self->over_) return done(self->token().why());
+    if (self->over_) return self->EndUpdate();
     if (!self->core_->up()) return done(self->core_->why_down());
     if (!self->attached_) return done(BeingClaimed());
     const Entry entry = self->entry();
@@ -73,7 +73,11 @@ void HeldRegistration::Update(Attributes attributes, TimePoint deadline, Cancell
     }
     completion.Complete(&self->core_->io(), std::move(status));
   };
-  core_->Run(deadline, cancellation, std::move(attempt), std::move(finished));
+  update_ = core_->Run(deadline, cancellation, std::move(attempt), std::move(finished));
+}
+
+void HeldRegistration::EndUpdate() {
+  if (const auto loop = update_.lock()) loop->End(token().why());
 }
 
 void HeldRegistration::StartConfirm(bool spends_credit, Completion<absl::Status> completion) {
@@ -150,6 +154,8 @@ void HeldRegistration::Lose(const absl::Status& why) {
   const auto self = shared_from_this();
   core_->Forget(this);
   token_->Lose(why);
+  // After a release, let the attempt in flight finish, because it may still succeed.
+  if (!absl::IsCancelled(why)) EndUpdate();
 }
 
 }  // namespace grid::internal

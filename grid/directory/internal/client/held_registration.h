@@ -51,6 +51,7 @@ class HeldRegistration final : public CreationNumber,
  private:
   void Update(Attributes attributes, TimePoint deadline, Cancellation& cancellation,
               Completion<absl::Status> completion);
+  void EndUpdate();  // with the status of the token
   void Release(Completion<absl::Status> completion);
 
   const std::shared_ptr<DirectoryCore> core_;
@@ -61,6 +62,7 @@ class HeldRegistration final : public CreationNumber,
   bool attached_ = true;
   bool claiming_ = false;
   bool updating_ = false;
+  std::weak_ptr<RetryLoop> update_;
   bool over_ = false;
   mutable std::mutex mutex_;
   Entry entry_ ABSL_GUARDED_BY(mutex_);
