@@ -60,8 +60,8 @@ class EtcdSubscription final : public Subscription {
                   [this, alive = alive_, keys,
                    asked = gateway_->Now()](const absl::StatusOr<json::object>& page) {
                     if (!*alive) return;
-                    page.ok() ? OnPage(*page, keys, gateway_->Now() - asked)
-                              : OnPageFailed(page.status(), keys);
+                    if (!page.ok()) return OnPageFailed(page.status(), keys);
+                    OnPage(*page, keys, gateway_->Now() - asked);
                   });
   }
 
