@@ -65,13 +65,18 @@ class DirectoryClient final : public Directory {
   }
   void StartResolve(Selector selector, std::chrono::milliseconds timeout,
                     Completion<absl::StatusOr<Resolution>> completion) override {
-    Run(std::move(completion), core_->Deadline(timeout),
-        [selector = std::move(selector)](DirectoryCore& core, Duration limit, auto done) {
+    const TimePoint began = core_->Now(), deadline = core_->Deadline(timeout);
+    // End a long list before the deadline, so that cached entries can still take its place.
+    const TimePoint until = deadline - (deadline - began) / 10;
+    Run(std::move(completion), deadline,
+        [selector = std::move(selector), began, until](DirectoryCore& core, Duration limit,
+                                                       auto done) {
           if (absl::Status status = selector.Check(); !status.ok()) return done(std::move(status));
-          core.backend().Resolve(selector, limit,
-                                 [&core, selector, done = std::move(done)](auto found) mutable {
-                                   done(core.Resolved(selector, std::move(found)));
-                                 });
+          core.backend().ResolveLongList(
+              selector, limit, until, core.Now() - began >= core.options().attempt,
+              [&core, selector, done = std::move(done)](auto found) mutable {
+                done(core.Resolved(selector, std::move(found)));
+              });
         });
   }
   void StartWaitReady(std::chrono::milliseconds timeout,

@@ -262,8 +262,16 @@ void EtcdBackend::Deregister(DeregisterCall call, Duration limit, StatusDone don
 }
 
 void EtcdBackend::Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) {
-  gateway_->turns().Run(*this, &EtcdBackend::ResolveNow, std::move(selector), limit,
-                        std::move(done));
+  ResolveLongList(std::move(selector), limit, gateway_->Now(), /*is_late=*/false, std::move(done));
+}
+
+void EtcdBackend::ResolveLongList(Selector selector, Duration limit, TimePoint until, bool is_late,
+                                  Done<std::vector<Entry>> done) {
+  gateway_->turns().Run(
+      limit, std::move(done),
+      [=, this, selector = std::move(selector)](Duration left, auto resolved) mutable {
+        ResolveNow(std::move(selector), left, until, is_late, std::move(resolved));
+      });
 }
 
 // --- Registrations ---
@@ -479,45 +487,6 @@ void EtcdBackend::LiftEpochs(LeaseCall call, Duration limit, StatusDone done) {
                   });
   };
   gateway_->Ask("/v3/kv/range", Range(key), limit, std::move(lift));
-}
-
-// --- Reading ---
-
-void EtcdBackend::ResolveNow(Selector selector, Duration limit, Done<std::vector<Entry>> done) {
-  // The one range around a few names could have all keys. etcd allows 128 parts by default.
-  constexpr size_t kMaxRanges = 100;
-  const size_t names = selector.names().size();
-  const bool by_name = names > 1 && names <= kMaxRanges;
-  const auto lookup = std::make_shared<WatchedKeys::Lookup>();
-  lookup->range = etcd::RangeOf(prefix_, selector);
-  for (const auto& feed : *feeds_) feed->OnLookupBegun(lookup);
-  json::object request;
-  if (by_name) {
-    json::array ranges;
-    for (const Name& name : selector.names()) {
-      const etcd::EtcdRange range = etcd::RangeOf(prefix_, Selector::Of({name}));
-      ranges.push_back(Find(range.begin, range.end));
-    }
-    request = Transaction({}, std::move(ranges));
-  } else {
-    request = Range(lookup->range.begin, lookup->range.end);
-  }
-  gateway_->Ask(by_name ? "/v3/kv/txn" : "/v3/kv/range", std::move(request), limit,
-                [this, by_name, lookup, feeds = *feeds_, selector = std::move(selector),
-                 done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
-                  if (!answer.ok()) return done(answer.status());
-                  std::map<std::pair<Name, uint64_t>, Entry> found;
-                  for (const json::object& pair :
-                       by_name ? etcd::TransactionPairs(*answer) : Pairs(*answer)) {
-                    std::optional<Entry> entry = EntryOf(prefix_, pair);
-                    if (!entry.has_value() || !selector.Matches(*entry)) continue;
-                    for (const auto& feed : feeds) feed->OnFound(*lookup, pair, *entry);
-                    found.emplace(std::pair(entry->name, entry->epoch), *entry);
-                  }
-                  std::vector<Entry> entries;
-                  for (auto& [key, entry] : found) entries.push_back(std::move(entry));
-                  done(std::move(entries));
-                });
 }
 
 std::string EtcdBackend::id() const {

@@ -9,7 +9,7 @@
 // An operation that waits for its turn (request_turns.h) behind others with longer limits ends after
 // its own, without having been sent.
 //
-// Flush is in etcd_flush.cc, Subscribe in etcd_subscription.cc. See DirectoryBackend for the thread.
+// Flush is in etcd_flush.cc, and reading in etcd_reading.cc. See DirectoryBackend for the thread.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_BACKEND_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_BACKEND_H_
 
@@ -41,6 +41,8 @@ class EtcdBackend final : public DirectoryBackend {
   void End(LeaseCall call, Duration limit, StatusDone done) override;
   void Flush(Duration limit, Done<uint64_t> done) override;
   void Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) override;
+  void ResolveLongList(Selector selector, Duration limit, TimePoint until, bool is_late,
+                       Done<std::vector<Entry>> done) override;
   std::unique_ptr<Subscription> Subscribe(const Selector& selector,
                                           SubscriptionSink& sink) override;
   // Each watch takes a connection.
@@ -71,7 +73,8 @@ class EtcdBackend final : public DirectoryBackend {
   void RegisterNow(RegisterCall call, Duration limit, Done<Entry> done);
   void UpdateNow(UpdateCall call, Duration limit, StatusDone done);
   void DeregisterNow(DeregisterCall call, Duration limit, StatusDone done);
-  void ResolveNow(Selector selector, Duration limit, Done<std::vector<Entry>> done);
+  void ResolveNow(Selector selector, Duration limit, TimePoint until, bool is_late,
+                  Done<std::vector<Entry>> done);
   std::string KeyOf(const RegisterCall& call) const;
   // What the answer to a Register says that did not succeed: the entry, if an earlier attempt has
   // made it, or the reason.

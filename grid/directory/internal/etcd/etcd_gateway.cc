@@ -207,8 +207,11 @@ void EtcdGateway::Send(size_t endpoint, HttpPost post, const json::object& body,
           LeaveEndpoint(endpoint);
           if (absl::IsUnauthenticated(code.status()))
             return done(WithErrorKind(code.status(), "etcd's certificate is not trusted"));
-          const bool no_http = code.status().GetPayload(kNoHttpResponsePayload).has_value();
-          return done(no_http ? WithTlsHint(code.status(), endpoint) : code.status());
+          absl::Status error = code.status();
+          if (absl::IsDeadlineExceeded(error) && !answer->empty())
+            error.SetPayload(kPartialResponsePayload, {});
+          const bool no_http = error.GetPayload(kNoHttpResponsePayload).has_value();
+          return done(no_http ? WithTlsHint(error, endpoint) : error);
         }
         if (answer->size() > options_.max_answer_bytes) {
           ++answers_too_large_;

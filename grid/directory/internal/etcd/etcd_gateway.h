@@ -40,6 +40,9 @@ std::string EtcdBase64(std::string_view bytes);
 // kUnavailable: it is no JSON object.
 absl::StatusOr<json::object> EtcdParse(std::string_view text);
 
+// Marks the timeout of a request whose response had begun to arrive.
+inline constexpr char kPartialResponsePayload[] = "grid/partial-response";
+
 class EtcdGateway {
  public:
   using Done = EtcdLogin::Done;

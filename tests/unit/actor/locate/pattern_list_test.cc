@@ -42,13 +42,15 @@ class SlowEtcd final : public HttpClient {
     std::string body = refused ? R"({"error":"compacted","code":11})" : Page(request);
     const Duration takes = latency + milliseconds(body.size() / bytes_per_ms);
     timeouts += takes > post.limit;
-    alarms_->After(std::min(takes, post.limit),
-                   [late = takes > post.limit, refused, body = std::move(body),
-                    on_part = std::move(on_part), done = std::move(done)]() mutable {
-                     if (late) return done(absl::DeadlineExceededError("no response in time"));
-                     on_part(body);
-                     done(refused ? 400 : 200);
-                   });
+    alarms_->After(
+        std::min(takes, post.limit),
+        [late = takes > post.limit, begun = latency < post.limit && streams, refused,
+         body = std::move(body), on_part = std::move(on_part), done = std::move(done)]() mutable {
+          if (late && begun) on_part(body.substr(0, 1));
+          if (late) return done(absl::DeadlineExceededError("no response in time"));
+          on_part(body);
+          done(refused ? 400 : 200);
+        });
     return std::make_unique<HttpExchange>();
   }
   HttpStats Stats() const override { return {}; }
@@ -57,6 +59,7 @@ class SlowEtcd final : public HttpClient {
   size_t bytes_per_ms = 50;
   Duration latency = {};
   bool compacts = false;  // the revision of the next list
+  bool streams = true;    // a response that is too late has begun to arrive
   size_t timeouts = 0;
   uint64_t listed_at = 0, watched_from = 0;  // the revisions of the last list of patterns
 
@@ -136,6 +139,15 @@ class PatternListTest : public RecipientsTest {
     if (!report.value().ok()) return report.value().status();
     return report.value()->reached.size();
   }
+  // Sets `took_`.
+  absl::StatusOr<Resolution> Lookup(milliseconds timeout) {
+    const TimePoint began = clock_->Now();
+    testing::Probe<absl::StatusOr<Resolution>> found("Resolve");
+    At("self").Resolve(Selector::Under(*Path::Parse(kPatternsPath)), timeout, found.Handler());
+    while (!found.done()) RunFor(milliseconds(100));
+    took_ = clock_->Now() - began;
+    return found.value();
+  }
   void FollowTopic() {
     RecipientsCore::Make(context_, Under("r/k"), Routing::All(), {}, std::nullopt)
         ->outbox()
@@ -145,6 +157,7 @@ class PatternListTest : public RecipientsTest {
 
   const std::shared_ptr<testing::CaptureLog> log_ = std::make_shared<testing::CaptureLog>(clock_);
   SlowEtcd* etcd_ = nullptr;
+  Duration took_ = {};
 };
 
 TEST_F(PatternListTest, ListThatArrivesInTimeCostsOneRoundTrip) {
@@ -181,6 +194,35 @@ TEST_F(PatternListTest, LongListArrivesAtOneRevisionInPagesThatDoNotTimeOut) {
   const Watcher later = At("self").Watch(Selector::Under(*Path::Parse("grid-patterns/r"))).value();
   RunFor(seconds(3));
   EXPECT_EQ(etcd_->timeouts, 1u) << "a later list begins with pages";
+}
+
+TEST_F(PatternListTest, LookupReadsALongListInPages_AlsoIfItIsCached) {
+  UseEtcd();
+  for (const bool streams : {false, true}) {
+    etcd_->streams = streams;
+    const Resolution found = Lookup(seconds(60)).value();
+    EXPECT_EQ(found.entries.size(), kPatterns);
+    EXPECT_FALSE(found.stale);
+  }
+  EXPECT_EQ(etcd_->timeouts, 2u) << "only the whole lists";
+  etcd_->bytes_per_ms = 100'000;
+  etcd_->latency = seconds(1);
+  EXPECT_TRUE(Lookup(seconds(60)).ok());
+  EXPECT_LT(took_, seconds(2)) << "one round trip";
+}
+
+TEST_F(PatternListTest, LookupUsesItsCacheIfPagesTakeTooLong_AndAfterOneSilentAttempt) {
+  UseEtcd();
+  ASSERT_TRUE(Lookup(seconds(60)).ok());
+  EXPECT_TRUE(Lookup(seconds(4)).value().stale);
+  etcd_->latency = seconds(100);
+  EXPECT_TRUE(Lookup(seconds(60)).value().stale);
+  EXPECT_LT(took_, seconds(3));
+}
+
+TEST_F(PatternListTest, LookupInPagesKeepsTheLimitOnBytes) {
+  UseEtcd(/*max_answer_bytes=*/200'000);
+  EXPECT_THAT(Lookup(seconds(60)).status().ToString(), ::testing::HasSubstr("max_answer_bytes"));
 }
 
 TEST_F(PatternListTest, ListContinuesAfterAPageHasTimedOut) {

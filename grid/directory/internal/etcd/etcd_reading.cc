@@ -1,0 +1,309 @@
+// Lookups and subscriptions of an EtcdBackend: all entries at one revision, and for a
+// subscription the changes after it.
+#include <algorithm>
+#include <boost/json/serialize.hpp>
+#include <chrono>
+#include <limits>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/base/descriptors.h"
+#include "grid/directory/internal/etcd/etcd_backend.h"
+#include "grid/directory/internal/etcd/etcd_keys.h"
+#include "grid/loop/loop_timer.h"
+
+namespace grid::internal {
+namespace {
+
+constexpr int kMostUnanswered = 3;
+// A watch that can't ask for its progress is opened again after this time. That ends its wait at a
+// hung etcd member, and comes before the idle timeout of most proxies.
+constexpr std::chrono::seconds kReopenAfter{30};
+
+constexpr size_t kAllKeys = std::numeric_limits<size_t>::max();
+// The first page has so few keys that the largest entries still arrive in time at 10 Mbit/s. A later
+// page is sized to take one attempt. It has at most kPageFactor times the keys of the last one, and
+// as many attempts as its time limit.
+constexpr size_t kFirstPageKeys = 100;
+constexpr int kPageFactor = 4;
+
+// Reads a range at one revision. It uses pages only after the whole list has timed out, because each
+// costs a round trip. Its requests keep it alive.
+class EtcdListing final : public std::enable_shared_from_this<EtcdListing> {
+ public:
+  struct Options {
+    Duration attempt;
+    bool in_pages;  // from the start
+    // Only a lookup has one. It also ends when etcd is silent for one attempt, so that a cache can serve it.
+    TimePoint deadline = TimePoint::max();
+  };
+  struct List {
+    uint64_t revision = 0;
+    std::vector<json::object> pairs = {};
+  };
+  using Done = absl::AnyInvocable<void(const absl::StatusOr<List>&)>;
+
+  EtcdListing(EtcdGateway& gateway, etcd::EtcdRange range, Options options, Done done)
+      : gateway_(gateway), rest_(std::move(range)), options_(options), done_(std::move(done)) {}
+
+  void Start() { AskForPage(options_.in_pages ? kFirstPageKeys : kAllKeys); }
+  void Cancel() { cancelled_ = true; }
+
+ private:
+  void AskForPage(size_t keys) {
+    json::object request = etcd::Range(rest_.begin, rest_.end);
+    if (keys != kAllKeys) request["limit"] = std::to_string(keys);
+    if (list_.revision != 0) request["revision"] = std::to_string(list_.revision);
+    const TimePoint asked = gateway_.Now();
+    Duration limit = options_.attempt * (list_.revision == 0 ? 1 : kPageFactor);
+    if (is_lookup()) limit = std::min(limit, options_.deadline - asked);
+    gateway_.Ask("/v3/kv/range", std::move(request), limit,
+                 [self = shared_from_this(), keys, asked](absl::StatusOr<json::object> page) {
+                   if (self->cancelled_) return;
+                   if (!page.ok()) return self->OnPageFailed(page.status(), keys);
+                   self->OnPage(*std::move(page), keys, self->gateway_.Now() - asked);
+                 });
+  }
+
+  void OnPageFailed(const absl::Status& why, size_t keys) {
+    const bool goes_on = !is_lookup() || (why.GetPayload(kPartialResponsePayload).has_value() &&
+                                          gateway_.Now() < options_.deadline);
+    if (goes_on && absl::IsDeadlineExceeded(why) && keys > kFirstPageKeys)
+      return AskForPage(kFirstPageKeys);
+    // etcd has compacted the list's revision, so the list must begin again.
+    done_(absl::IsOutOfRange(why) ? absl::UnavailableError(why.message()) : why);
+  }
+
+  void OnPage(json::object page, size_t keys, Duration took) {
+    if (list_.revision == 0) list_.revision = etcd::Revision(page);
+    // Frequent lookups would keep each other in pages for as long as etcd is slow.
+    if (!is_lookup() && gateway_.Now() - began_ > 2 * options_.attempt) gateway_.OnLongList();
+    const json::array& pairs = JsonArray(page, "kvs");
+    // The gateway limits a single response itself.
+    if (keys != kAllKeys) bytes_ += json::serialize(pairs).size();
+    if (const size_t most = gateway_.options().max_answer_bytes; bytes_ > most) {
+      gateway_.CountTooLarge();
+      return done_(absl::ResourceExhaustedError(
+          absl::StrCat("max_answer_bytes (", most, "): etcd's response is larger")));
+    }
+    if (pairs.empty()) return done_(std::move(list_));
+    for (json::value& pair : page["kvs"].get_array())
+      list_.pairs.push_back(pair.is_object() ? std::move(pair.get_object()) : json::object());
+    if (keys == kAllKeys || !JsonTrue(page, "more")) return done_(std::move(list_));
+    rest_.begin = EtcdBytes(list_.pairs.back(), "key") + '\0';
+    const double factor =
+        took * kPageFactor <= options_.attempt ? kPageFactor : 1.0 * options_.attempt / took;
+    AskForPage(std::max(kFirstPageKeys, static_cast<size_t>(factor * static_cast<double>(keys))));
+  }
+
+  bool is_lookup() const { return options_.deadline != TimePoint::max(); }
+
+  EtcdGateway& gateway_;
+  etcd::EtcdRange rest_;
+  const Options options_;
+  Done done_;
+  const TimePoint began_ = gateway_.Now();
+  List list_;
+  size_t bytes_ = 0;  // of the pages so far
+  bool cancelled_ = false;
+};
+
+class EtcdSubscription final : public Subscription {
+ public:
+  EtcdSubscription(boost::asio::io_context& io, std::shared_ptr<EtcdGateway> gateway,
+                   std::string prefix, etcd::EtcdRange range, Duration attempt,
+                   SubscriptionSink& sink, std::shared_ptr<EtcdFeeds> feeds)
+      : gateway_(std::move(gateway)),
+        prefix_(std::move(prefix)),
+        range_(std::move(range)),
+        attempt_(attempt),
+        sink_(sink),
+        feeds_(std::move(feeds)),
+        timer_(io, gateway_->clock(), [this] { CheckProgress(); }) {
+    // A feed needs only the revision, so it reads a single key.
+    listing_ = std::make_shared<EtcdListing>(
+        *gateway_, etcd::EtcdRange{range_.begin, feed_ ? range_.begin + '\0' : range_.end},
+        EtcdListing::Options{attempt_, feed_ || gateway_->has_long_lists()},
+        [this](const auto& list) { OnList(list); });
+    listing_->Start();
+  }
+  ~EtcdSubscription() override {
+    *alive_ = false;
+    listing_->Cancel();
+    keys_->Close();
+    std::erase(*feeds_, keys_);
+  }
+
+ private:
+  void OnList(const absl::StatusOr<EtcdListing::List>& list) {
+    if (!list.ok()) return sink_.OnEnd(list.status());
+    seen_ = list->revision;
+    std::vector<Entry> entries;
+    for (const json::object& pair : list->pairs) {
+      std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
+      if (!entry.has_value() || feed_) continue;
+      keys_->OnPut(pair, *entry);
+      entries.push_back(*std::move(entry));
+    }
+    if (feed_) feeds_->push_back(keys_);
+    Open();
+    sink_.OnAll(std::move(entries));
+  }
+
+  void Open() {
+    json::object create = etcd::Range(range_.begin, range_.end);
+    // Newer releases of etcd report no progress to a watch that starts at a future revision.
+    create["start_revision"] = std::to_string(seen_);
+    known_ = seen_;
+    endpoint_ = gateway_->endpoint();
+    duplex_ = gateway_->duplex_watches();
+    started_ = false;
+    stream_ = gateway_->Open(
+        "/v3/watch", {{"create_request", std::move(create)}}, attempt_, duplex_,
+        [this](const json::object& result) { OnResult(result); },
+        [this](absl::Status why) { End(std::move(why)); });
+    timer_.Set(gateway_->Now() + (duplex_ ? interval_ : attempt_));
+  }
+
+  void End(absl::Status why) {
+    // Other errors are etcd's own, such as a denied permission.
+    if (!started_ && (absl::IsDeadlineExceeded(why) || absl::IsUnavailable(why))) {
+      gateway_->OnWatchStart(duplex_, false);
+    }
+    sink_.OnEnd(std::move(why));
+  }
+
+  // An etcd member that hangs keeps its connections open, so only a missing response shows it.
+  void CheckProgress() {
+    if (!duplex_ && started_) return Open();
+    if (!duplex_ || ++unanswered_ > kMostUnanswered) {
+      gateway_->OnSilentStream(endpoint_);
+      return End(absl::UnavailableError("etcd has stopped responding to the watch"));
+    }
+    if (gateway_->endpoint() != endpoint_) {
+      return sink_.OnEnd(absl::UnavailableError("requests go to another etcd endpoint now"));
+    }
+    stream_->Write(R"({"progress_request":{}})");
+    timer_.Set(gateway_->Now() + interval_);
+  }
+
+  void OnResult(const json::object& result) {
+    const std::shared_ptr<bool> alive = alive_;
+    unanswered_ = 0;
+    if (!std::exchange(started_, true)) {
+      gateway_->OnWatchStart(duplex_, true);
+      if (!duplex_) timer_.Set(gateway_->Now() + kReopenAfter);
+      // etcd was restored from a backup, and would be silent until it has caught up.
+      const uint64_t revision = etcd::Revision(result);
+      if (revision != 0 && revision < known_) {
+        return sink_.OnEnd(absl::UnavailableError("etcd has gone back to an earlier revision"));
+      }
+    }
+    if (JsonTrue(result, "canceled")) {
+      // What was asked for is forgotten there: begun again, with all there is.
+      return sink_.OnEnd(absl::UnavailableError("etcd cancelled the watch"));
+    }
+    const json::value* events = result.if_contains("events");
+    if (events == nullptr || !events->is_array()) return;
+    for (const json::value& event : events->get_array()) {
+      if (event.is_object()) OnEvent(event.get_object());
+      if (!*alive) return;
+    }
+  }
+
+  void OnEvent(const json::object& event) {
+    const json::object& pair = JsonObject(event, "kv");
+    const uint64_t revision = JsonNumber(pair, "mod_revision");
+    if (revision <= known_) return;
+    // The events of one revision come in one response.
+    seen_ = std::max(seen_, revision);
+    if (JsonText(event, "type") == "DELETE")
+      return keys_->OnDeleted(EtcdBytes(pair, "key"), revision);
+    std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
+    if (!entry.has_value()) return;
+    keys_->OnPut(pair, *entry);
+    sink_.OnPut(*std::move(entry));
+  }
+
+  const std::shared_ptr<EtcdGateway> gateway_;
+  const std::string prefix_;
+  const etcd::EtcdRange range_;
+  const Duration attempt_;
+  SubscriptionSink& sink_;
+  const bool feed_ = sink_.use() == WatchUse::kFeed;
+  const std::shared_ptr<EtcdFeeds> feeds_;
+  const std::shared_ptr<WatchedKeys> keys_ = std::make_shared<WatchedKeys>(range_, sink_);
+  const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+  std::shared_ptr<EtcdListing> listing_;
+  std::unique_ptr<HttpExchange> stream_;
+  uint64_t seen_ = 0;  // the last revision that the sink has got
+  // Of the stream.
+  uint64_t known_ = 0;  // seen_ when it was opened
+  size_t endpoint_ = 0;
+  bool duplex_ = false, started_ = false;
+  const Duration interval_ = gateway_->options().watch_progress;
+  int unanswered_ = 0;  // intervals
+  LoopTimer timer_;
+};
+
+}  // namespace
+
+void EtcdBackend::ResolveNow(Selector selector, Duration limit, TimePoint until, bool is_late,
+                             Done<std::vector<Entry>> done) {
+  // The one range around a few names could have all keys. etcd allows 128 parts by default.
+  constexpr size_t kMaxRanges = 100;
+  const size_t names = selector.names().size();
+  json::array ranges;
+  if (names > 1 && names <= kMaxRanges) {
+    for (const Name& name : selector.names()) {
+      const etcd::EtcdRange range = etcd::RangeOf(prefix_, Selector::Of({name}));
+      ranges.push_back(etcd::Find(range.begin, range.end));
+    }
+  }
+  const auto lookup = std::make_shared<WatchedKeys::Lookup>();
+  lookup->range = etcd::RangeOf(prefix_, selector);
+  for (const auto& feed : *feeds_) feed->OnLookupBegun(lookup);
+  auto on_list = [this, lookup, feeds = *feeds_, selector = std::move(selector),
+                  done = std::move(done)](const absl::StatusOr<EtcdListing::List>& list) mutable {
+    if (!list.ok()) return done(list.status());
+    std::map<std::pair<Name, uint64_t>, Entry> found;
+    for (const json::object& pair : list->pairs) {
+      std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
+      if (!entry.has_value() || !selector.Matches(*entry)) continue;
+      for (const auto& feed : feeds) feed->OnFound(*lookup, pair, *entry);
+      found.emplace(std::pair(entry->name, entry->epoch), *entry);
+    }
+    std::vector<Entry> entries;
+    for (auto& [key, entry] : found) entries.push_back(std::move(entry));
+    done(std::move(entries));
+  };
+  if (ranges.empty()) {
+    const EtcdListing::Options options{limit, is_late, std::max(until, gateway_->Now() + limit)};
+    return std::make_shared<EtcdListing>(*gateway_, lookup->range, options, std::move(on_list))
+        ->Start();
+  }
+  gateway_->Ask("/v3/kv/txn", etcd::Transaction({}, std::move(ranges)), limit,
+                [on_list = std::move(on_list)](const absl::StatusOr<json::object>& answer) mutable {
+                  if (!answer.ok()) return on_list(answer.status());
+                  on_list(EtcdListing::List{.pairs = etcd::TransactionPairs(*answer)});
+                });
+}
+
+std::unique_ptr<Subscription> EtcdBackend::Subscribe(const Selector& selector,
+                                                     SubscriptionSink& sink) {
+  const auto watches = static_cast<size_t>(feeds_.use_count());
+  if (sink.use() == WatchUse::kCache && 2 * watches >= DescriptorLimit()) {
+    gateway_->Warn(
+        "topics and selectors that fit no feed use half of the file descriptors; keep topics below "
+        "at most eight first segments, or raise ulimit -n: ",
+        absl::ResourceExhaustedError(
+            absl::StrCat(watches, " watches each have a connection to etcd")));
+  }
+  return std::make_unique<EtcdSubscription>(
+      io_, gateway_, prefix_, etcd::RangeOf(prefix_, selector), attempt_, sink, feeds_);
+}
+
+}  // namespace grid::internal
