@@ -8,7 +8,6 @@
 #include "absl/strings/str_join.h"
 #include "grid/base/text_cursor.h"
 #include "grid/directory/etcd_directory.h"
-#include "grid/directory/internal/etcd/refused_writes.h"
 #include "grid/directory/internal/state_folders.h"
 #include "grid/node/directory_choice.h"
 #include "grid/runtime/manager/manager_core.h"
@@ -174,20 +173,26 @@ std::vector<std::string> StateFolderWarnings(const Manager& manager) {
   return warnings;
 }
 
-SettingsComparison::SettingsComparison(boost::asio::io_context& io, const Manager& manager,
-                                       Membership& members, std::function<ComparedSettings()> own,
+SettingsComparison::SettingsComparison(const Manager& manager, Membership& members,
+                                       std::function<ComparedSettings()> own,
                                        std::function<std::string()> problem)
     : manager_(manager),
       members_(members),
       clock_(CoreAccess::Of(manager)->context().options.clock),
       log_(CoreAccess::Of(manager)->context().options.log),
       own_(std::move(own)),
-      problem_(std::move(problem)),
-      timer_(io, *clock_, [this] { Compare(); }) {
+      problem_(std::move(problem)) {
   for (const auto& [path, folder] : StateFoldersOf(manager)) folder_ids_[path] = folder.id;
-  // Log the faults of a folder before its first save. The timer fires only once the node has started.
-  const bool at_once = !StateFolderWarnings(manager).empty();
-  timer_.Set(clock_->Now() + (at_once ? Duration(0) : kComparisonPeriod));
+}
+
+Duration SettingsComparison::first_pause() const {
+  // Log the faults of a folder before its first save.
+  return StateFolderWarnings(manager_).empty() ? kComparisonPeriod : Duration(0);
+}
+
+Duration SettingsComparison::pause() const {
+  return std::max(kComparisonPeriod,
+                  std::ssize(members_.View()->members) * kComparisonPeriodPerMember);
 }
 
 // A comparison misses a change that a sole member sees, or that all members see alike.
@@ -209,8 +214,6 @@ void SettingsComparison::LogStateFolders(TimePoint now) {
 void SettingsComparison::Compare() {
   const std::shared_ptr<const MembershipView> view = members_.View();
   const TimePoint now = clock_->Now();
-  timer_.Set(now +
-             std::max(kComparisonPeriod, std::ssize(view->members) * kComparisonPeriodPerMember));
   if (const Member* const self = view->Find(members_.self()); self != nullptr) {
     const AttributeChanges own = {{kSettingsAttribute, SettingsText(own_())}};
     // Leave the attribute out if the others fill the limit.
@@ -233,7 +236,6 @@ void SettingsComparison::Compare() {
   }
   differing_ = differing;
   LogStateFolders(now);
-  RefusedWrites::OfProcess().Retry(now);
 }
 
 }  // namespace grid::internal

@@ -8,7 +8,6 @@
 #define GRID_GRID_NODE_COMPARED_SETTINGS_H_
 
 #include <atomic>
-#include <boost/asio/io_context.hpp>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -18,7 +17,6 @@
 #include <vector>
 
 #include "grid/base/log_limit.h"
-#include "grid/loop/loop_timer.h"
 #include "grid/manager.h"
 #include "grid/membership/membership.h"
 #include "grid/node_options.h"
@@ -62,18 +60,22 @@ std::map<std::string, SettingDifference> DescribeDifferences(
 std::vector<std::string> StateFolderWarnings(const Manager& manager);
 
 // Publishes this member's settings in kSettingsAttribute, and logs the differences from those of
-// the others. Belongs to the thread of `io`. Everything must outlive it.
+// the others. Belongs to the node's I/O thread. Everything must outlive it.
 class SettingsComparison final {
  public:
   // `problem` returns a further fault of the settings to log, or nothing.
-  SettingsComparison(boost::asio::io_context& io, const Manager& manager, Membership& members,
+  SettingsComparison(const Manager& manager, Membership& members,
                      std::function<ComparedSettings()> own, std::function<std::string()> problem);
+
+  // Call it after `first_pause`, and then after each `pause`.
+  void Compare();
+  Duration first_pause() const;
+  Duration pause() const;
 
   // The number of settings with a lasting difference. Any thread.
   uint64_t differing() const { return differing_; }
 
  private:
-  void Compare();
   void LogStateFolders(TimePoint now);
 
   const Manager& manager_;
@@ -87,7 +89,6 @@ class SettingsComparison final {
   std::map<std::string, std::string> folder_ids_;
   std::atomic<uint64_t> differing_{0};
   LogLimit warnings_{std::chrono::hours(1), 64};
-  LoopTimer timer_;
 };
 
 }  // namespace grid::internal

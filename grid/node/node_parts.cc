@@ -125,6 +125,7 @@ NodeParts::~NodeParts() {
   rebalancer_.reset();
   starter_.reset();
   drain_.reset();
+  check_timer_.reset();
   comparison_.reset();
   load_.reset();
   kinds_.reset();
@@ -236,8 +237,10 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
   if (!options_.client) {
     load_ = std::make_unique<LoadReport>(io_, manager, *actors_, members_->gossip(), clock_);
     comparison_ = std::make_unique<SettingsComparison>(
-        io_, manager, *members_, [this] { return OwnSettings(); },
+        manager, *members_, [this] { return OwnSettings(); },
         [this] { return std::string(SharedPrefixProblem().message()); });
+    check_timer_ = std::make_unique<LoopTimer>(io_, *clock_, [this] { RunPeriodicChecks(); });
+    check_timer_->Set(clock_->Now() + comparison_->first_pause());
   }
   drain_ = std::make_unique<MemberDrain>(*kinds_, *actors_, *members_);
   starter_ =
@@ -419,6 +422,12 @@ std::string NodeParts::MissingSeeds() const {
     return seed == members_->self() || (member != nullptr && member->state == MemberState::kUp);
   });
   return absl::StrJoin(missing, " and ");
+}
+
+void NodeParts::RunPeriodicChecks() {
+  check_timer_->Set(clock_->Now() + comparison_->pause());
+  comparison_->Compare();
+  RefusedWrites::OfProcess().Retry(clock_->Now());
 }
 
 absl::Status NodeParts::EtcdProblem() const {

@@ -25,6 +25,7 @@
 #include "grid/actor/member_drain.h"
 #include "grid/actor/patrol.h"
 #include "grid/directory/hosted_directory.h"
+#include "grid/loop/loop_timer.h"
 #include "grid/manager.h"
 #include "grid/node/cluster_membership.h"
 #include "grid/node/directory_choice.h"
@@ -102,7 +103,8 @@ class NodeParts {
   bool VoteCounts() const;
   absl::Status ReadyAsMember() const;
   // As DirectoryReport::etcd_problem: a failing lease, a refused write, or else SharedPrefixProblem.
-  // Each has its ErrorKind.
+  void RunPeriodicChecks();
+  // Each has its ErrorKind. A refused write may be that of another node or store in this process.
   absl::Status EtcdProblem() const;
   // Names a member that etcd lists, but that refuses us as one of another cluster.
   absl::Status SharedPrefixProblem() const;
@@ -141,6 +143,7 @@ class NodeParts {
   std::shared_ptr<ClusterMembership> members_;
   std::unique_ptr<LoadReport> load_;                // null: a client's
   std::unique_ptr<SettingsComparison> comparison_;  // null: a client's
+  std::unique_ptr<LoopTimer> check_timer_;          // null: a client's
   std::unique_ptr<MemberDrain> drain_;
   std::unique_ptr<KindStarter> starter_;
   std::shared_ptr<Rebalancer> rebalancer_;                  // null: no kind asks for it

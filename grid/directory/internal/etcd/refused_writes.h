@@ -1,5 +1,5 @@
-// RefusedWrites: for each etcd that this process uses, the write that it refuses. The directory and the
-// state stores share it, so that the status knows of both. Any thread.
+// RefusedWrites: for each etcd that this process uses, the write that it refuses. A state store belongs to
+// no node, so each node of the process reports and retries all of them, also another node's. Any thread.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_ETCD_REFUSED_WRITES_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_ETCD_REFUSED_WRITES_H_
 
