@@ -22,6 +22,13 @@ constexpr size_t kMaxNamedMembers = 3;
 // all of them one by one, and gossip takes its time.
 constexpr int kLastingDifference = 3;
 constexpr char kRulesSetting[] = "rules";
+// Release 0.9 stops reading at this unbalanced parenthesis, and so never sees the settings behind it.
+constexpr char kNewerSettingsMark[] = ") ";
+
+// The release that first wrote the mark, 0.10, is also the first to read a folder's id again.
+bool RereadsFolderIds(const Member& member) {
+  return member.Attribute(kSettingsAttribute).find(kNewerSettingsMark) != std::string_view::npos;
+}
 
 // A simulation must not depend on the files of its process.
 std::map<std::string, StateFolder> StateFoldersOf(const Manager& manager) {
@@ -105,9 +112,7 @@ void OmitRestoredFolders(ComparedSettings& settings, const Manager& manager,
     if (folder.first_id.empty() || folder.id == folder.first_id || folder.id == kMissingFolderId)
       continue;
     const auto is_outdated = [&](const Member& member) {
-      const bool rereads =
-          member.Attribute(kSettingsAttribute).find(") ") != std::string_view::npos;
-      return member.state != MemberState::kDown && !rereads &&
+      return member.state != MemberState::kDown && !RereadsFolderIds(member) &&
              PublishedSettingsOf(member)[entry.first] == folder.first_id;
     };
     if (std::ranges::any_of(view.members, is_outdated)) settings.erase(entry.first);
@@ -122,14 +127,14 @@ ComparedSettings TakeNewerSettings(ComparedSettings& settings) {
 
 std::string SettingsText(ComparedSettings settings) {
   const ComparedSettings newer = TakeNewerSettings(settings);
-  return absl::StrCat(AttributesText(settings), ") ", AttributesText(newer));
+  return absl::StrCat(AttributesText(settings), kNewerSettingsMark, AttributesText(newer));
 }
 
 ComparedSettings PublishedSettingsOf(const Member& member) {
   const std::string text = std::string(member.Attribute(kSettingsAttribute)) + ")";
   TextCursor cursor("settings", text);
   ComparedSettings settings = ReadAttributes(cursor).value_or(ComparedSettings());
-  if (cursor.Skip(settings.empty() ? ") " : " "))
+  if (cursor.Skip(settings.empty() ? kNewerSettingsMark : " "))
     settings.merge(ReadAttributes(cursor).value_or(ComparedSettings()));
   return settings;
 }

@@ -32,6 +32,11 @@
 namespace grid::admin {
 namespace {
 
+// Every later release sets this field.
+bool IsOfRelease09OrEarlier(const internal::DirectoryReport& report) {
+  return !report.public_texts.has_value();
+}
+
 using internal::ClusterReport;
 using internal::MemberReport;
 using internal::MemberReports;
@@ -208,7 +213,7 @@ std::map<std::string, internal::SettingDifference> DifferencesOf(const ClusterRe
     settings[member.member] = directory.settings;
     settings[member.member].insert(directory.newer_settings.begin(),
                                    directory.newer_settings.end());
-    if (!directory.public_texts.has_value())
+    if (IsOfRelease09OrEarlier(directory))
       read_once.insert(directory.settings.begin(), directory.settings.end());
   }
   auto differences = internal::DescribeDifferences(settings, reports.is_public);
