@@ -7,6 +7,7 @@
 
 #include "bench/common/load.h"
 #include "grid/manager.h"
+#include "handlers/single_handler.h"
 
 namespace grid::bench {
 
