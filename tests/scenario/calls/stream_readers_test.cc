@@ -134,6 +134,8 @@ TEST_P(StreamReaders, ReadAndResultsYieldForEachMessage) {
   asio::io_context own;
   asio::co_spawn(own, AwaitReads(3), asio::detached);
   for (int i = 0; i < 3; ++i) EXPECT_EQ(NextSlice(own), 1);
+  own.poll();
+  own.restart();
   const auto take = [&](int) { return ++read_ < 6 ? absl::OkStatus() : absl::AbortedError(""); };
   asio::co_spawn(own, reader().Results(take), asio::detached);
   for (int i = 0; i < 3; ++i) EXPECT_EQ(NextSlice(own), 1);
