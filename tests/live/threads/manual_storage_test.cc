@@ -274,6 +274,36 @@ TEST_F(ManualReplicas, DownloadResumesAfterAFailedAndAHungReplica) {
   EXPECT_EQ(Await(Download(Group(), "object")).value(), "abcdef");
 }
 
+TEST(DownloadOverSockets, IdleTimeoutEndsOnlyAHungStream) {
+  const std::string chunk(300'000, 'x');  // several fragments
+  const auto fetch = [&](const Position& at, decltype(kFetch)::HandlerStream& stream,
+                         RequestContext&) -> asio::awaitable<absl::Status> {
+    absl::Status status;
+    if (at.name == "hung") status = co_await grid::Sleep(1h);
+    for (int i = 0; i < 20 && status.ok(); ++i) status = co_await stream.Write(chunk);
+    co_return status;
+  };
+  const std::string host = live::OwnHost(0);
+  Manager server({.local = host, .log = NullLog()});
+  Manager client({.client = true, .log = NullLog()});
+  ASSERT_TRUE(kFetch.Register(server, fetch).ok());
+  ASSERT_TRUE(server.StartListening().ok());
+  ASSERT_TRUE(client.AddPeer(host).ok());
+  ASSERT_TRUE(client.Start().ok());
+  ASSERT_TRUE(client.Connection(host).WaitConnectedBlocking(30s).ok());
+
+  auto healthy = kFetch.Open(client.Connection(host), {"healthy"}, {.idle_timeout = 30s}).value();
+  auto hung = kFetch.Open(client.Connection(host), {"hung"}, {.idle_timeout = 20ms}).value();
+  EXPECT_EQ(hung.ReadBlocking().status().code(), absl::StatusCode::kDeadlineExceeded);
+  int chunks = 0;
+  const auto count = [&](const std::string& received) {
+    chunks += received == chunk;
+    return absl::OkStatus();
+  };
+  EXPECT_EQ(healthy.ResultsBlocking(count), absl::OkStatus());
+  EXPECT_EQ(chunks, 20);
+}
+
 // [foreign-loop]
 class LoopBridge : public asio::execution_context {
  public:
