@@ -6,7 +6,7 @@ if(GRID_SANITIZE MATCHES "address")
 endif()
 
 grid_glob(sources *.cc)
-list(FILTER sources EXCLUDE REGEX "/grid/(testing/|http/|http_calls|json/|admin[./]|settings[./]|plugin[./])")
+list(FILTER sources EXCLUDE REGEX "/grid/(testing/|python/native/|http/|http_calls|json/|admin[./]|settings[./]|plugin[./])")
 # An optional package has one source that uses it, and one that takes its place.
 if(spdlog_FOUND)
   list(FILTER sources EXCLUDE REGEX "/log_without_spdlog\\.cc$")

@@ -5,12 +5,14 @@
 #                       libgrid_static.a, a link to libgrid.a
 #   lib/cmake/grid/     find_package(grid); gridConfig.cmake.in lists the targets
 #   lib/pkgconfig/      grid.pc (libgrid.so), grid-static.pc (libgrid.a), grid-rpc.pc and so on
+#   lib/python3/dist-packages/grid/   the Python package; grid/python/CMakeLists.txt has its rules
 #   bin/                gridnode gridctl protoc-gen-grid
 #   lib/systemd/system/ gridnode.service, and its user in lib/sysusers.d/
 #   share/man/man1/     gridnode gridctl
 #   share/doc/grid/     the manual and the examples, in the same folders as here, so that links work
 #   share/doc/grid-tools/   the same, for the package of the programs
-# package.cmake makes a package of each component: libgrid, libgrid-dev, grid-tools, protoc-gen-grid.
+# package.cmake makes a package of each component: libgrid, libgrid-dev, grid-tools, protoc-gen-grid,
+# python3-grid.
 include(CMakePackageConfigHelpers)
 
 set(config_dir "${CMAKE_INSTALL_LIBDIR}/cmake/grid")

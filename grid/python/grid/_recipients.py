@@ -1,0 +1,89 @@
+"""Messages to actors."""
+
+from typing import Any, overload
+
+from . import _native
+from ._endpoint import Endpoint
+from ._errors import Error, InvalidArgument
+from ._operations import Awaited, Operation, block, wait
+from ._schemas import find_message
+from ._values import Handler, Request, Response, message_type
+from ._workers import deadline_of
+
+
+class Recipients:
+    """The result of Node.actor or Node.actors. `timeout` covers all attempts, and replaces the policy's deadline."""
+
+    def __init__(self, node: Endpoint, target: str, below: bool, key: str | None, policy: str) -> None:
+        self._node, self._selection = node, (target, below, key, policy)
+
+    @property
+    def aio(self) -> "AsyncRecipients":
+        """The same recipients with coroutines."""
+        return AsyncRecipients(self)
+
+    @overload
+    def call(self, message: Handler[Request, Response], value: Request = ..., *,
+             timeout: float | None = ...) -> Response: ...
+
+    @overload
+    def call(self, message: str, value: object = ..., *, timeout: float | None = ...) -> Any: ...
+
+    def call(self, message: Any, value: object = None, *, timeout: float | None = None) -> Any:
+        """Returns the response of one actor."""
+        return block(self._deliver("call", message, value, timeout))
+
+    def send(self, message: Handler[Request, Any] | str, value: Request | None = None, *,
+             timeout: float | None = None) -> None:
+        """Sends to one actor, and waits for the acknowledgement of the policy: by default until it is processed."""
+        block(self._deliver("send", message, value, timeout))
+
+    def gather(self, message: Handler[Request, Any] | str, value: Request | None = None, *,
+               timeout: float | None = None) -> dict[str, Any]:
+        """Calls all running actors. Returns the response or the grid.Error of each, by name."""
+        return dict(block(self._deliver("gather", message, value, timeout)))
+
+    def _deliver(self, how: str, message: Any, value: object, timeout: float | None) -> Operation[Any]:
+        end, (name, signature), (target, below, *_) = deadline_of(timeout), message_type(message), self._selection
+        backend = yield from self._node._start(end)
+        to = _native.recipients(backend.node, *self._selection, how == "gather", timeout is not None)
+        if isinstance(message, str):
+            signature = yield from find_message(backend, target + "/0" if below else target, name, end)
+        result = yield _native.deliver, to, how, name, signature.request.encode(value), end
+        if how != "gather":
+            return signature.response.decode(result) if how == "call" else None
+        results = dict(result)
+        for actor, body in result:
+            try:
+                results[actor] = body if isinstance(body, Error) else signature.response.decode(body)
+            except InvalidArgument as error:
+                results[actor] = error
+        return results
+
+
+class AsyncRecipients:
+    """The methods of Recipients as coroutines; see Recipients.aio."""
+
+    def __init__(self, recipients: Recipients) -> None:
+        self._recipients = recipients
+
+    @overload
+    def call(self, message: Handler[Request, Response], value: Request = ..., *,
+             timeout: float | None = ...) -> Awaited[Response]: ...
+
+    @overload
+    def call(self, message: str, value: object = ..., *, timeout: float | None = ...) -> Awaited[Any]: ...
+
+    def call(self, message: Any, value: object = None, *, timeout: float | None = None) -> Awaited[Any]:
+        """As Recipients.call."""
+        return wait(self._recipients._deliver("call", message, value, timeout))
+
+    def send(self, message: Handler[Request, Any] | str, value: Request | None = None, *,
+             timeout: float | None = None) -> Awaited[None]:
+        """As Recipients.send."""
+        return wait(self._recipients._deliver("send", message, value, timeout))
+
+    def gather(self, message: Handler[Request, Any] | str, value: Request | None = None, *,
+               timeout: float | None = None) -> Awaited[dict[str, Any]]:
+        """As Recipients.gather."""
+        return wait(self._recipients._deliver("gather", message, value, timeout))

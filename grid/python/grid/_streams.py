@@ -1,0 +1,152 @@
+"""Streams, for threads and for tasks."""
+
+import collections
+import time
+from collections.abc import Callable
+from typing import Any, Generic, NamedTuple, TypeVar
+
+from . import _endpoint, _native
+from ._errors import Cancelled, FailedPrecondition
+from ._operations import Awaited, Handle, Operation, Until, block, wait
+from ._values import Form
+
+Item = TypeVar("Item", covariant=True)
+
+
+class Opened(NamedTuple):
+    native: Handle
+    decode: Callable[[Any], Any]
+    outgoing: Form | None  # None: this end can't write
+    owner: object = None  # a stream keeps its client alive
+    take: Callable[[Handle], list[Any]] = _native.take_messages
+
+
+class BaseStream(Generic[Item]):
+    """An AsyncStream opens at its first use, because `aio.stream` is not awaited."""
+
+    def __init__(self, source: Opened | Callable[[], Operation[Opened]]) -> None:
+        self._source, self._process = source, _endpoint.process
+        self._arrived: collections.deque[Any] = collections.deque()
+        self._opened: Opened | None = None
+        self._opening = self._send_closed = self._cancelled = False
+        if isinstance(self, Stream):
+            block(self._open())
+
+    def _open(self) -> Operation[Opened]:
+        while self._opening:  # another task does it
+            yield Until(time.monotonic() + 0.001)
+        if self._opened is None:
+            if self._cancelled:
+                raise Cancelled("the stream was cancelled", "not-sent")
+            self._opening = True
+            try:
+                opened = self._source if isinstance(self._source, Opened) else (yield from self._source())
+            finally:
+                self._opening = False
+            self._decode: Callable[[Any], Item] = opened.decode
+            self._opened = opened
+            if self._cancelled or self._send_closed:
+                _native.end_stream(opened.native, self._cancelled)
+        return self._opened
+
+    def _fill(self) -> Operation[bool]:
+        """Waits for a message in `_arrived`. False at the end."""
+        opened = self._opened or (yield from self._open())
+        if self._process is not _endpoint.process:
+            raise FailedPrecondition("a stream belongs to the process from before the fork", "not-sent")
+        while not self._arrived:
+            if not (yield _native.await_messages, opened.native):
+                return False
+            self._arrived.extend(opened.take(opened.native))
+        return True
+
+    def _write(self, value: object) -> Operation[None]:
+        opened = self._opened or (yield from self._open())
+        if opened.outgoing is None:
+            raise FailedPrecondition("this stream takes no input; a grid.Handler needs input= for it", "not-sent")
+        try:
+            yield _native.write, opened.native, opened.outgoing.encode(value)
+        except GeneratorExit:
+            self.cancel()  # the message may or may not have been sent
+            raise
+
+    def _finish(self) -> Operation[Item]:
+        self.close_send()
+        last: Any = None
+        try:
+            while self._arrived or (yield from self._fill()):
+                last = self._decode(self._arrived.popleft())
+        except BaseException:
+            self.cancel()
+            raise
+        return last  # type: ignore[no-any-return]
+
+    def _leave(self, failed: bool) -> Operation[None]:
+        if not (failed or self._cancelled) and self._opened is not None and self._opened.outgoing is not None:
+            yield from self._finish()
+        self.cancel()
+
+    def close_send(self) -> None:
+        """Ends the input. The handler's messages can still be read."""
+        self._send_closed = True
+        if self._opened is not None:
+            _native.end_stream(self._opened.native, False)
+
+    def cancel(self) -> None:
+        """Cancels the stream, unless it has ended. A reader then gets Cancelled."""
+        self._cancelled = True
+        if self._opened is not None and self._process is _endpoint.process:
+            _native.end_stream(self._opened.native, True)
+
+
+class Stream(BaseStream[Item]):
+    """An iterator of messages. Leaving `with` finishes an upload. An exception or a drop cancels any stream."""
+
+    def write(self, value: object) -> None:
+        """Sends a message. Waits while the other end does not keep up."""
+        block(self._write(value))
+
+    def finish(self) -> Item:
+        """Ends the input, and waits for the stream's end. Returns the last unread message, or None."""
+        return block(self._finish())
+
+    def __iter__(self) -> "Stream[Item]":
+        return self
+
+    def __next__(self) -> Item:
+        if not (self._arrived and self._process is _endpoint.process) and not block(self._fill()):
+            raise StopIteration
+        return self._decode(self._arrived.popleft())
+
+    def __enter__(self) -> "Stream[Item]":
+        return self
+
+    def __exit__(self, kind: object, *exception: object) -> None:
+        block(self._leave(kind is not None))
+
+
+class AsyncStream(BaseStream[Item]):
+    """A Stream for `async for` and `async with`. A cancelled read loses no message."""
+
+    def write(self, value: object) -> Awaited[None]:
+        """As Stream.write. Cancelling it cancels the stream."""
+        return wait(self._write(value))
+
+    def finish(self) -> Awaited[Item]:
+        """As Stream.finish."""
+        return wait(self._finish())
+
+    def __aiter__(self) -> "AsyncStream[Item]":
+        return self
+
+    async def __anext__(self) -> Item:
+        if not (self._arrived and self._process is _endpoint.process) and not await wait(self._fill()):
+            raise StopAsyncIteration
+        return self._decode(self._arrived.popleft())
+
+    async def __aenter__(self) -> "AsyncStream[Item]":
+        await wait(self._open())
+        return self
+
+    async def __aexit__(self, kind: object, *exception: object) -> None:
+        await wait(self._leave(kind is not None))

@@ -1,0 +1,102 @@
+"""Definitions of handlers, and the conversion between values and bytes."""
+
+import functools
+import typing
+from typing import Annotated, Any, Generic, NamedTuple, TypeVar
+
+import msgpack  # type: ignore
+
+from ._errors import InvalidArgument
+
+Request = TypeVar("Request")
+Response = TypeVar("Response")
+Value = TypeVar("Value")
+Raw = Annotated[bytes, "grid.Raw"]  # the type of a payload that is sent as it is
+
+
+class Attached(NamedTuple, Generic[Value]):
+    """A value with an attachment: bytes that travel beside it. Received `data` is always `bytes`."""
+
+    value: Value
+    data: bytes | bytearray | memoryview
+
+
+class Form:
+    """The encoding of a payload of the type `kind`. The native module's body is a payload, or a pair with its data."""
+
+    def __init__(self, kind: Any = Any, attached: bool = False) -> None:
+        if (typing.get_origin(kind) or kind) is Attached:
+            kind, attached = (typing.get_args(kind) or [Any])[0], True
+        self._protobuf = kind if hasattr(kind, "FromString") else None
+        self._raw, self._attached = kind == Raw, attached
+        self.shape = 0 if self._raw or self._protobuf else 1 + attached  # see TypesOf in native/serving.cc
+
+    def encode(self, value: Any) -> Any:
+        return (self._pack(value.value), value.data) if type(value) is Attached else self._pack(value)
+
+    def decode(self, body: Any) -> Any:
+        payload, data = body if type(body) is tuple else (body, b"")
+        try:
+            if self._raw:
+                value = payload
+            elif self._protobuf:
+                value = self._protobuf.FromString(payload)
+            else:
+                value = _unpack(payload) if payload else None
+        except Exception as error:
+            raise InvalidArgument(f"can't decode the payload: {error!r:.200}") from None
+        return Attached(value, data) if data or self._attached else value
+
+    def _pack(self, value: Any) -> Any:
+        if self._raw and (value is None or isinstance(value, (bytes, bytearray, memoryview))):
+            return value
+        if hasattr(value, "SerializeToString") and isinstance(value, self._protobuf or object):
+            return value.SerializeToString()
+        if not self.shape:
+            raise TypeError(f"the payload must be {(self._protobuf or bytes).__name__}, not {type(value).__name__}")
+        try:
+            return msgpack.packb(value, datetime=True, unicode_errors="surrogateescape")
+        except (OverflowError, RecursionError, BufferError) as error:
+            raise ValueError(f"can't encode the payload: {error}") from None
+
+
+ANY = Form()
+_unpack = functools.partial(msgpack.unpackb, timestamp=3, strict_map_key=False, unicode_errors="surrogateescape")
+
+
+class Signature(NamedTuple):
+    id: int
+    request: Form = ANY
+    response: Form = ANY
+    input: Form | None = None
+
+
+class Handler(Generic[Request, Response]):
+    """Defines a handler, or a message for actors: `Handler[str, Item](1, "stock.find")`.
+
+    The types are those of MessagePack, `Raw`, messages of Protocol Buffers, or `Attached` of one of these.
+    `input` is the type of the messages that the caller writes to a stream. A message for actors needs only `name`.
+    """
+
+    def __init__(self, id: int = 0, name: str = "", *, input: object = None) -> None:
+        if type(id) is not int or not isinstance(name, str):
+            raise TypeError(f"Handler takes an int as id and a str as name, not {id!r} and {name!r}")
+        if not 0 <= id <= 65535 or not (id or name):
+            raise ValueError(f"Handler needs an id from 1 to 65535, or a name, not {id}")
+        self.id, self.name, self._input = id, name, input
+
+    def __repr__(self) -> str:
+        return f"grid.Handler({self.id}, {self.name!r})"
+
+    @functools.cached_property
+    def _signature(self) -> Signature:
+        # Python sets __orig_class__ only after __init__.
+        request, response = typing.get_args(getattr(self, "__orig_class__", None)) or (Any, Any)
+        return Signature(self.id, Form(request), Form(response), None if self._input is None else Form(self._input))
+
+
+def message_type(message: Handler[Any, Any] | str) -> tuple[str, Signature]:
+    """The name and the forms of a message for actors or topics."""
+    if not isinstance(message, (Handler, str)):
+        raise TypeError(f"message: expected a str or a grid.Handler, not {type(message).__name__}")
+    return (message, Signature(0)) if isinstance(message, str) else (message.name, message._signature)

@@ -1,0 +1,121 @@
+// The module grid._native, and its functions for ports and nodes.
+#include "grid/python/native/owned_node.h"
+
+#include <atomic>
+
+#include "grid/base/log.h"
+
+namespace grid::python {
+namespace {
+
+using PortHandle = std::shared_ptr<Port>;
+
+constexpr size_t kMaxWaitingLogLines = 1'000;
+constexpr int kExitWaitMs = 1'000;
+// NodeOptionTable lacks these.
+constexpr std::pair<std::string_view, NodeOption::Field> kFurtherOptions[] = {
+    {"start_timeout", &NodeOptions::start_timeout},   {"lease", &NodeOptions::lease},
+    {"actor_threads", &NodeOptions::actor_threads},   {"max_watches", &NodeOptions::max_watches},
+    {"max_operations", &NodeOptions::max_operations}, {"max_sessions", &NodeOptions::max_sessions}};
+
+std::atomic<int> nodes_in_destruction{0};
+
+PortHandle NewPort(std::optional<int> fd) { return std::make_shared<Port>(fd.value_or(-1)); }
+
+std::vector<Event> TakeEvents(const PortHandle& port, Period limit) {
+  if (limit.count() > 0 && port->size() == 0) {
+    // No guard object: at exit, taking the GIL unwinds the thread, which a destructor must not do.
+    PyThreadState* const thread = PyEval_SaveThread();
+    port->Wait(limit);
+    PyEval_RestoreThread(thread);
+  }
+  return port->Take();
+}
+
+// Its events are (level of the module logging, text, lines that were dropped before it).
+struct PortLog final : LogSink {
+  explicit PortLog(PortHandle to) : port(std::move(to)) {}
+  void Log(LogLevel level, std::string_view message) override {
+    if (level == LogLevel::kDebug) return;
+    if (port->size() >= kMaxWaitingLogLines) {
+      ++dropped;
+    } else {
+      port->Put(10 * (static_cast<int>(level) + 1), std::string(message), dropped.exchange(0));
+    }
+  }
+
+  PortHandle port;
+  std::atomic<int64_t> dropped{0};
+};
+
+void SetOption(NodeOptions& options, const std::string& name, PyObject* value) {
+  const auto set = [&](auto field) { Read(value, name, options.*field); };
+  if (name == "token") return Read(value, name, options.manager.token);
+  if (name == "client") return set(&NodeOptions::client);
+  for (const NodeOption& option : NodeOptionTable()) {
+    if (name == option.name) return std::visit(set, option.field);
+  }
+  for (const auto& [further, field] : kFurtherOptions) {
+    if (name == further) return std::visit(set, field);
+  }
+  Raise(PyExc_TypeError, "there is no option " + name);
+}
+
+// The destructor blocks, and must not run on one of the node's own threads.
+void DestroyOnThread(OwnedNode* node) try {
+  ++nodes_in_destruction;
+  std::thread([node] {
+    delete node;
+    --nodes_in_destruction;
+  }).detach();
+} catch (const std::system_error&) {
+  --nodes_in_destruction;
+}
+
+std::pair<NodeHandle, std::string> NewNode(PyObject* given, PortHandle log_port) {
+  NodeOptions options{.manager = {.log = std::make_shared<PortLog>(std::move(log_port))}};
+  PyObject *key = nullptr, *value = nullptr;
+  std::string name;
+  for (Py_ssize_t position = 0; PyDict_Next(given, &position, &key, &value) != 0;) {
+    Read(key, "option", name);
+    SetOption(options, name, value);
+  }
+  const NodeHandle node(new OwnedNode(std::move(options)), DestroyOnThread);
+  return {node, node->name()};
+}
+
+void RunNode(ReplyTo to, const NodeHandle& node, bool start) { node->Run(std::move(to), start); }
+void CancelCall(const CancelHandle& call) { call->Cancel(absl::CancelledError("cancelled")); }
+void SetErrorFactory(PyObject* factory) { make_error = Py_NewRef(factory); }
+
+void AfterFork() {
+  ++fork_count;
+  nodes_in_destruction = 0;
+}
+
+// Lets destructors finish, which would otherwise race with those of static objects.
+void BeforeExit() {
+  exiting = true;
+  for (int i = 0; i < kExitWaitMs && nodes_in_destruction > 0; ++i) usleep(1'000);
+}
+
+[[maybe_unused]] const bool kModuleExports[] = {
+    Export<NewPort>("new_port", "eventfd"),
+    Export<TakeEvents>("take_events", "port", "limit"),
+    Export<NewNode>("new_node", "options", "log"),
+    Export<RunNode>("start_or_stop", "reply", "node", "start"),
+    Export<CancelCall>("cancel", "call"),
+    Export<SetErrorFactory>("set_error_factory", "factory"),
+    Export<AfterFork>("after_fork"),
+    Export<BeforeExit>("before_exit")};
+
+}  // namespace
+}  // namespace grid::python
+
+PyMODINIT_FUNC PyInit__native() {
+  static std::vector<PyMethodDef>& functions = grid::python::ExportedFunctions();
+  if (functions.back().ml_name != nullptr) functions.push_back({});
+  static PyModuleDef module = {
+      PyModuleDef_HEAD_INIT, "grid._native", nullptr, -1, functions.data(), {}, {}, {}, {}};
+  return PyModule_Create(&module);
+}

@@ -1,0 +1,61 @@
+// OwnedNode: a Node that Python owns. Start and Stop block, so each gets a thread.
+#ifndef GRID_GRID_PYTHON_NATIVE_OWNED_NODE_H_
+#define GRID_GRID_PYTHON_NATIVE_OWNED_NODE_H_
+
+#include "grid/python/native/port.h"
+
+#include <thread>
+
+#include "grid/node.h"
+#include "handlers/cancellation.h"
+
+namespace grid::python {
+
+class OwnedNode : public Node, public std::enable_shared_from_this<OwnedNode> {
+ public:
+  using Node::Node;
+
+  // Raises unless the node has a directory, without which its accessors would abort.
+  Node& WithDirectory() {
+    if (!HasDirectory()) python::Check(absl::FailedPreconditionError("this node has no directory"));
+    return *this;
+  }
+  // Start and Stop each run once, and never together. All callers get the result.
+  void Run(ReplyTo reply, bool start) {
+    Step& step = start ? start_ : stop_;
+    const std::lock_guard lock(mutex_);
+    if (step.result.has_value()) return reply(*step.result);
+    if (step.waiting.empty()) std::thread(&OwnedNode::RunStep, shared_from_this(), &step).detach();
+    step.waiting.push_back(std::move(reply));
+  }
+
+ private:
+  struct Step {
+    std::vector<ReplyTo> waiting;
+    std::optional<absl::Status> result;
+  };
+  void RunStep(Step* step) {
+    const std::lock_guard running(running_);
+    const absl::Status result = step == &start_ ? Start() : Stop();
+    const std::lock_guard lock(mutex_);
+    step->result = result;
+    for (const ReplyTo& reply : std::exchange(step->waiting, {})) reply(result);
+  }
+
+  std::mutex running_, mutex_;  // the second guards the steps
+  Step start_, stop_;
+};
+using NodeHandle = std::shared_ptr<OwnedNode>;
+using CancelHandle = std::shared_ptr<Cancellation>;
+
+// The parent of a call (handlers/parent_call.h), by which Python limits and cancels it.
+struct CallControl {
+  Inheritance ForNestedCall() const { return {.deadline = deadline, .cancellation = cancellation}; }
+
+  Deadline deadline = Deadline::max();
+  CancelHandle cancellation = std::make_shared<Cancellation>();
+};
+
+}  // namespace grid::python
+
+#endif  // GRID_GRID_PYTHON_NATIVE_OWNED_NODE_H_
