@@ -3,6 +3,7 @@
 #   libgrid-dev  headers, static libraries, files for CMake and pkg-config, documents
 #   grid-tools   gridnode and gridctl
 #   protoc-gen-grid   the plug-in of protoc, for grid_generate
+#   python3-grid      the Python package
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_DIRECTORY "${PROJECT_BINARY_DIR}/packages")
 set(CPACK_PACKAGE_CONTACT "The maintainers of grid <root@localhost>")
@@ -17,6 +18,9 @@ if(TARGET grid_shared)
 endif()
 if(TARGET protoc-gen-grid)
   list(APPEND CPACK_COMPONENTS_ALL protoc-gen-grid)
+endif()
+if(TARGET grid_python AND NOT GRID_SANITIZE)
+  list(APPEND CPACK_COMPONENTS_ALL python3-grid)
 endif()
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_COMPRESSION_TYPE zstd)
@@ -33,6 +37,7 @@ grid_package(libgrid libs "RPC over one WebSocket per peer: shared library")
 grid_package(libgrid-dev libdevel "RPC over one WebSocket per peer: headers, libraries, documents")
 grid_package(grid-tools net "RPC over one WebSocket per peer: gridnode and gridctl")
 grid_package(protoc-gen-grid devel "RPC over one WebSocket per peer: interfaces from .proto files")
+grid_package(python3-grid python "RPC over one WebSocket per peer: Python package")
 
 # dpkg-shlibdeps finds the packages of the libraries that our binaries are linked to. The other way round,
 # a package with a program linked to libgrid.so depends on this very version of libgrid. cpack could write
@@ -41,6 +46,9 @@ set(CPACK_DEBIAN_LIBGRID_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_GRID-TOOLS_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PROTOC-GEN-GRID_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_GRID-TOOLS_PACKAGE_CONTROL_EXTRA "${PROJECT_SOURCE_DIR}/tools/gridnode/postinst")
+set(CPACK_DEBIAN_PYTHON3-GRID_PACKAGE_SHLIBDEPS ON)
+set(CPACK_DEBIAN_PYTHON3-GRID_PACKAGE_DEPENDS "python3 (>= 3.11), python3-msgpack")
+set(CPACK_DEBIAN_PYTHON3-GRID_PACKAGE_CONTROL_EXTRA "${PROJECT_SOURCE_DIR}/grid/python/prerm")
 set(shlibs "${PROJECT_BINARY_DIR}/shlibs")
 file(CONFIGURE OUTPUT "${shlibs}" CONTENT "libgrid @PROJECT_VERSION@ libgrid (= @PROJECT_VERSION@)\n" @ONLY)
 set(CPACK_DEBIAN_LIBGRID_PACKAGE_CONTROL_EXTRA "${shlibs}")
