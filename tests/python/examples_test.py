@@ -1,0 +1,79 @@
+"""The examples of the manual, of the README and of tools/, and the types that users see."""
+import os
+import re
+import subprocess
+import sys
+
+import pytest
+
+import grid
+from programs import LIMIT, ROOT, Program, free_address, gridnode, script, until
+
+
+def blocks(page, fence, address):
+    found = re.findall(rf"^```python {fence}\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S)
+    assert found
+    return "".join(found).replace("127.0.0.1:7420", address)
+
+
+def has_members(address, cluster, count):
+    with grid.Node(members=[address], cluster=cluster, start_timeout=LIMIT) as node:
+        return until(lambda: len(node.names("sys/member")) == count)
+
+
+@pytest.mark.parametrize("page", ["grid/docs/python.md", "README.md"])
+def test_the_examples_of_a_page(page):
+    address = free_address()
+    with script(blocks("grid/docs/python.md", "server", address)):
+        assert has_members(address, "shop", 1)
+        with script(blocks(page, "client", address)) as client:
+            status, output = client.result()
+            assert status == 0, output
+
+
+def test_ping_and_pong():
+    one, two, folder = free_address(), free_address(), ROOT / "tools/examples/python"
+    with Program(sys.executable, folder / "member.py", one, two) as first, \
+            Program(sys.executable, folder / "member.py", two, one) as second:
+        assert has_members(one, "game", 2)
+        with Program(sys.executable, folder / "start.py", one) as start:
+            status, output = start.result()
+            assert status == 0, output
+        assert "a pong after" in first.output() + second.output()
+
+
+def test_the_script_of_the_demo():
+    address = free_address()
+    with gridnode(address, "--cluster", "demo", "--kinds", "demo"):
+        grid.Node(members=[address], start_timeout=LIMIT).start_actor("demo/counter/0")
+        with Program(sys.executable, ROOT / "tools/tour/script.py", address) as program:
+            status, output = program.result()
+            assert status == 0 and "demo/counter/0: 10" in output and "hello from Python" in output, output
+
+
+def test_public_names_have_docstrings():
+    for name in set(grid.__all__) - {"Raw"}:
+        public = getattr(grid, name)
+        assert public.__doc__, name
+        assert all(member.__doc__ for key, member in vars(public).items() if callable(member) and key[0] != "_"), name
+
+
+def test_mypy_finds_mistakes(tmp_path):
+    pytest.importorskip("mypy")
+    lines = """import grid
+FIND, ADD = grid.Handler[str, int](1), grid.Handler[int, grid.Raw](name="add")
+async def use(client: grid.Client, node: grid.Node) -> int:
+    data: bytes = await node.actor("a/b").aio.call(ADD, 1)
+    client.call(FIND, 7)  # wrong
+    name: str = await client.aio.call(FIND, "a")  # wrong
+    node.actor("a/b").send(ADD, "a")  # wrong
+    await node.aio.names(7)  # wrong
+    anything = client.call("find", 7)
+    return sum(client.stream(FIND, "a")) + len(await node.aio.names("a")) + len(node.start_actor("a/b"))
+""".splitlines()
+    (tmp_path / "use.py").write_text("\n".join(lines))
+    cache = os.path.join(os.environ["PYTHONPATH"], "mypy")
+    done = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--cache-dir", cache, "use.py"], cwd=tmp_path,
+                          capture_output=True, text=True)
+    reported = set(map(int, re.findall(r"^use.py:(\d+): error", done.stdout, re.M)))
+    assert reported == {number for number, line in enumerate(lines, 1) if "# wrong" in line}, done.stdout
