@@ -117,6 +117,8 @@ constexpr FieldMetric<ManagerStats> kManager[] = {
      &ManagerStats::blocked_io_threads},
     {{"saturated_io_threads", kGauge, "I/O threads that use at least 90 % of a core: io_threads"},
      &ManagerStats::saturated_io_threads},
+    {{"upload_backlog_bytes", kGauge, "Unsent bytes of uploads that await their quorum"},
+     &ManagerStats::upload_backlog_bytes},
 };
 
 // Named after the conventions of OpenTelemetry where they have a name.

@@ -140,6 +140,9 @@ struct ManagerStats {
   uint64_t blocked_io_threads = 0;
   // Gauge: those of io_threads that use at least 90 % of a core. Always 0 with a poll_budget.
   uint64_t saturated_io_threads = 0;
+  // Gauge: the backlogs of all uploads that await their quorum. They stop growing above half of
+  // max_buffered_bytes.
+  uint64_t upload_backlog_bytes = 0;
 };
 
 }  // namespace grid

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/if_alive.h"
+#include "grid/base/invariant.h"
 #include "grid/runtime/group/group_call.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/link/stream_end.h"
@@ -172,7 +173,11 @@ void QuorumUpload::EndWait(ReadyCompletion ready, bool in_event) {
 
 // --- Acting on the rules ---
 
-void QuorumUpload::Enter() { rules_.Advance(context().clock->Now()); }
+void QuorumUpload::Enter() {
+  const ManagerContext& shared = context();
+  rules_.Advance(shared.clock->Now(),
+                 shared.upload_backlog_bytes > shared.options.limits.max_buffered_bytes / 2);
+}
 
 void QuorumUpload::Leave(Lock lock, bool in_event) {
   // A completion may drop the handle.
@@ -194,12 +199,24 @@ void QuorumUpload::Leave(Lock lock, bool in_event) {
     if (finisher_) EndWait(finisher_.With(Error()), in_event);
     if (timeout_.has_value()) context().alarms->Cancel(*timeout_);
   }
+  CountBacklogs();
   if (rules_.IsHeld() && !std::exchange(ticks_, true)) {
     context().alarms->After(UploadRules::kTick, IfAlive(this, &QuorumUpload::OnTick));
   }
   std::vector<absl::AnyInvocable<void()>> due = std::exchange(due_, {});
   lock.unlock();
   for (auto& action : due) std::exchange(action, nullptr)();
+}
+
+// After the quorum, TrailingStreams bounds the rest. Targets that get the same messages share them.
+void QuorumUpload::CountBacklogs() {
+  size_t bytes = 0;
+  for (size_t i = 0; i < targets_.size() && !rules_.reached(); ++i) {
+    const size_t backlog = rules_.backlog(i);
+    bytes = terms_.size.has_targets ? bytes + backlog : std::max(bytes, backlog);
+  }
+  if (bytes == counted_bytes_) return;
+  Recount(context().upload_backlog_bytes, std::exchange(counted_bytes_, bytes), bytes);
 }
 
 void QuorumUpload::Append() {

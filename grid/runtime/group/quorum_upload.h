@@ -88,6 +88,7 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
   void BeginWait(asio::cancellation_slot slot, const Blocking* blocking);
   void Interrupt(uint64_t wait, const absl::Status& why);
   void EndWait(ReadyCompletion ready, bool in_event);
+  void CountBacklogs();
   void Append();
   void TakeStep(size_t index);
   void Drop(size_t index, const absl::Status& cause);
@@ -128,6 +129,7 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
   // kept apart, because they are not the cause of its error.
   std::deque<RawPeerResult> results_, cancelled_;
   bool ticks_ = false;
+  size_t counted_bytes_ = 0;           // in ManagerContext::upload_backlog_bytes
   std::optional<Alarms::Id> timeout_;  // of a blocking call, and then of the rest
 };
 

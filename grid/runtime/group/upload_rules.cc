@@ -23,7 +23,16 @@ UploadRules::Backlog UploadRules::BacklogFor(const StreamWindow& window, size_t 
   return {bytes, std::max<size_t>(growth * window.messages, bytes / kLeastBytes)};
 }
 
-void UploadRules::Advance(TimePoint now) {
+// Leaves room for one more message, so that a target that keeps up never makes a write wait.
+void UploadRules::ShrinkRoom(Target& target) {
+  constexpr StreamWindow kLeast;  // the default initial window
+  Backlog& room = target.room;
+  room.bytes = std::min(room.bytes, std::max<size_t>(kLeast.bytes, BytesBehind(target) + 1));
+  room.messages =
+      std::min(room.messages, std::max<size_t>(kLeast.messages, target.backlog.messages));
+}
+
+void UploadRules::Advance(TimePoint now, bool memory_is_short) {
   const Duration elapsed = std::clamp(now - now_, Duration(0), kLongestUploadStep);
   const bool held = IsHeld();
   // The quorum has worked off its backlog since the last write, so that time belongs to its pace.
@@ -35,6 +44,11 @@ void UploadRules::Advance(TimePoint now) {
     const Duration waited = holds ? elapsed - busy : Duration(0);
     target.allowance = std::min(target.allowance + elapsed - waited, kAllowance) - waited;
     if (holds) throttled_bytes_ = backlog(i);
+    if (memory_is_short) {
+      ShrinkRoom(target);
+    } else if (!holds) {  // more room for a hung target would only refill its allowance
+      target.room = most_;
+    }
   }
   since_append_ += elapsed;
   now_ = now;
@@ -117,8 +131,7 @@ bool UploadRules::lost() const {
 }
 
 bool UploadRules::AnyIsFull() const {
-  return std::any_of(targets_.begin(), targets_.end(),
-                     [this](const Target& target) { return IsFull(target); });
+  return std::any_of(targets_.begin(), targets_.end(), IsFull);
 }
 
 bool UploadRules::QuorumIsIdle() const {

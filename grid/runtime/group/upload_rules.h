@@ -41,11 +41,13 @@ class UploadRules {
   };
 
   UploadRules(size_t targets, size_t needed, Backlog most, TimePoint now)
-      : needed_(needed), most_(most), targets_(targets), now_(now) {}
+      : needed_(needed), most_(most), targets_(targets, Target{.room = most}), now_(now) {}
   // The largest size of `window`, in bytes and in messages. `bytes` replaces the first, unless it is 0.
   static Backlog BacklogFor(const StreamWindow& window, size_t bytes);
 
-  void Advance(TimePoint now);
+  // While `memory_is_short`, no backlog grows beyond its size or a small minimum. It need not shrink,
+  // because a healthy target could take longer than its allowance for that.
+  void Advance(TimePoint now, bool memory_is_short = false);
 
   // The program has a message. It counts as waiting until Append or Finish, also after its timeout,
   // so that a writer with short timeouts gets past a straggler too.
@@ -83,16 +85,21 @@ class UploadRules {
   struct Target {
     State state = State::kOpen;
     bool writing = false;
-    Backlog backlog;     // including the message that is being written
-    size_t largest = 0;  // of its messages
+    Backlog backlog = {};  // including the message that is being written
+    Backlog room;          // `most_`, or less while memory is short
+    size_t largest = 0;    // of its messages
     Duration allowance = kAllowance;
   };
 
   // Another target may be ahead by its whole window and one message, without being faster.
-  bool IsFull(const Target& target) const {
-    return target.backlog.messages > most_.messages ||
-           target.backlog.bytes - std::min(target.backlog.bytes, target.largest) >= most_.bytes;
+  static size_t BytesBehind(const Target& target) {
+    return target.backlog.bytes - std::min(target.backlog.bytes, target.largest);
   }
+  static bool IsFull(const Target& target) {
+    return target.backlog.messages > target.room.messages ||
+           BytesBehind(target) >= target.room.bytes;
+  }
+  static void ShrinkRoom(Target& target);
   bool AnyIsFull() const;
   bool QuorumIsIdle() const;
 

@@ -5,7 +5,9 @@
 #ifndef GRID_GRID_RUNTIME_LINK_MANAGER_CONTEXT_H_
 #define GRID_GRID_RUNTIME_LINK_MANAGER_CONTEXT_H_
 
+#include <atomic>
 #include <chrono>
+#include <cstddef>
 #include <memory>
 #include <mutex>
 #include <random>
@@ -87,6 +89,7 @@ class ManagerContext {
   std::vector<std::unique_ptr<Dispatcher>> dispatchers;
   const std::shared_ptr<Orphans> orphans = std::make_shared<Orphans>(alarms, options.log);
   TrailingStreams trailing{options.limits};
+  std::atomic<size_t> upload_backlog_bytes{0};  // of all uploads that await their quorum
   LinkTable links;
   InstanceId instance{};
 

@@ -563,6 +563,7 @@ ManagerStats ManagerCore::Stats() const {
   stats.buffers_taken = pool.taken;
   stats.buffers_allocated = pool.allocated;
   stats.buffers_refused = pool.refused;
+  stats.upload_backlog_bytes = context_.upload_backlog_bytes;
   AddSettingStats(&stats);
   return stats;
 }
