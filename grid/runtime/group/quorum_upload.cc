@@ -319,8 +319,10 @@ void QuorumUpload::OnRead(size_t index, ReadResult read) {
   Lock lock(mutex_);
   Enter();
   if (targets_[index].reply.has_value()) {
-    Drop(index, absl::FailedPreconditionError(
-                    "the handler has sent a second message: it may send only one, as its result"));
+    Drop(index,
+         absl::FailedPreconditionError(
+             "the handler has sent a second message: it may send only one, as its result; to "
+             "acknowledge single messages, use a pipelined log (grid/docs/replication.md)"));
   } else {
     targets_[index].reply = std::move(**read);
   }

@@ -201,7 +201,8 @@ TEST_F(QuorumStreamTest, WrongHandlersFailWithTheRemedy) {
   Start();
   for (const auto& [fault, remedy] : {std::pair(Fault::kReturnsEarly, "must read to the end"),
                                       {Fault::kNoResult, "write one"},
-                                      {Fault::kTwoResults, "only one"}}) {
+                                      {Fault::kTwoResults, "only one"},
+                                      {Fault::kTwoResults, "pipelined log"}}) {
     disks_[2].fault = fault;
     EXPECT_EQ(Put(Open(), kLarge), absl::OkStatus());
     EXPECT_THAT(ResultOf(2).message(), HasSubstr(remedy));
