@@ -25,6 +25,11 @@ const absl::Status& TooFewTargetsError() {
   return error;
 }
 
+// A stop ends a peer too, but leaves it in the manager.
+bool WasRemovedFromManager(const Peer& peer) {
+  return peer.ended() && !peer.is_self() && peer.core()->FindCaller(peer.host()).get() != &peer;
+}
+
 }  // namespace
 
 QuorumUpload::QuorumUpload(std::shared_ptr<PeerSet> set, const Terms& terms,
@@ -350,6 +355,7 @@ absl::StatusOr<Buffer> QuorumUpload::ResultOf(Target& target, const absl::Status
 
 void QuorumUpload::OnEnded(size_t index, const absl::Status& end) {
   Target& target = targets_[index];
+  const bool removed = WasRemovedFromManager(*target.peer);
   Lock lock(mutex_);
   Enter();
   RawPeerResult result{{target.host, ResultOf(target, end)}, target.subroute, index};
@@ -368,7 +374,7 @@ void QuorumUpload::OnEnded(size_t index, const absl::Status& end) {
   context().trailing.OnEnded(target.name, target.trailing, succeeded, context().clock->Now());
   if (!rules_.reached()) {
     (cancelled ? cancelled_ : results_).push_back(std::move(result));
-  } else if (!succeeded && !target.peer->ended()) {  // a stop or a removal cancels the rest
+  } else if (!succeeded && !removed) {
     WarnIfFailed(result);
   }
   rules_.OnEnded(index, succeeded);

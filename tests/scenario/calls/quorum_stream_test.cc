@@ -271,6 +271,44 @@ TEST_F(QuorumStreamTest, HealthyReplicaKeepsABurstOfUploads) {
   EXPECT_EQ(disks_[2].files.size(), 300u);
 }
 
+// Node 2 still writes its copy when the writer's manager ends.
+class CutCopyTest : public QuorumStreamTest {
+ protected:
+  void PutBesideASlowDisk(QuorumOptions quorum = {}) {
+    disks_[2].per_chunk = seconds(10);
+    Start();
+    ASSERT_EQ(Put(group_->OpenQuorum(upload_, "a", quorum).value(), 1), absl::OkStatus());
+  }
+  size_t Warnings() { return cluster().log(0).Count(Name(2) + " has failed a request"); }
+};
+
+TEST_F(CutCopyTest, DrainWarns_AndDoesNotWait) {
+  PutBesideASlowDisk();
+  const TimePoint begun = cluster().Now();
+  cluster().StopGracefully(0, seconds(30));
+  EXPECT_LT(cluster().Now() - begun, seconds(1));
+  EXPECT_EQ(Warnings(), 1u);
+}
+
+TEST_F(CutCopyTest, StopWarns) {
+  PutBesideASlowDisk();
+  cluster().Stop(0);
+  EXPECT_EQ(Warnings(), 1u);
+}
+
+TEST_F(CutCopyTest, RemovedPeerCausesNoWarning) {
+  PutBesideASlowDisk();
+  ASSERT_EQ(cluster().manager(0).RemovePeer(Name(2)), absl::OkStatus());
+  cluster().Stop(0);
+  EXPECT_EQ(Warnings(), 0u);
+}
+
+TEST_F(CutCopyTest, CancelledRestCausesNoWarning) {
+  PutBesideASlowDisk({.rest = QuorumOptions::Rest::kCancel});
+  cluster().Stop(0);
+  EXPECT_EQ(Warnings(), 0u);
+}
+
 TEST_F(QuorumStreamTest, RefusalIsTheResultOfEachTarget) {
   Start();
   const absl::Status refusal = group_->OpenQuorum(upload_, "a", {.count = 4}, Recorder()).status();
