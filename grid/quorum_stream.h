@@ -87,7 +87,7 @@ class QuorumStream {
   // Cancelling it cancels all targets. One that fails after its half-close may have committed.
   //
   // With Rest::kFinish the other targets go on without the handle, until the stream's deadline. Without
-  // one they get Timeouts::request. If many uploads leave the same target behind, the oldest are
+  // one they get Timeouts::request. If many uploads leave the same target behind, some are
   // cancelled (grid/docs/limits.md).
   template <typename Token = asio::use_awaitable_t<>>
   auto Finish(Token&& token = Token()) {

@@ -67,6 +67,7 @@ void QuorumUpload::Open(const std::vector<ChosenPeer>& peers, const QuorumReques
         refusal.ok() ? call.OpenStream(*target.peer, initial, options) : refusal;
     if (opened.ok()) {
       target.stream = StreamEnd::Take(*std::move(opened));
+      if (Overflows(i)) rules_.Defer(i);
       continue;
     }
     target.stream =
@@ -196,16 +197,22 @@ void QuorumUpload::Leave(Lock lock, bool in_event) {
   if (rules_.lost()) DropAll(TooFewTargetsError());
   const bool appends = writer_ && rules_.HasRoom();
   if (appends) Append();
-  for (size_t i = 0; i < targets_.size(); ++i) TakeStep(i);
-  if (appends) EndWait(writer_.With(absl::OkStatus()), in_event);
+  // Before the steps, so that a deferred target is cancelled before its first write.
   if (finisher_ && rules_.reached()) OnReached(in_event);
+  bool defers = false;
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    if (rules_.IsDeferred(i) && !Overflows(i)) rules_.Resume(i);
+    TakeStep(i);
+    defers |= rules_.IsDeferred(i);
+  }
+  if (appends) EndWait(writer_.With(absl::OkStatus()), in_event);
   if (rules_.all_ended()) {
     if (writer_) EndWait(writer_.With(Error()), in_event);
     if (finisher_) EndWait(finisher_.With(Error()), in_event);
     if (timeout_.has_value()) context().alarms->Cancel(*timeout_);
   }
   CountBacklogs();
-  if (rules_.IsHeld() && !std::exchange(ticks_, true)) {
+  if ((defers || rules_.IsHeld()) && !std::exchange(ticks_, true)) {
     context().alarms->After(UploadRules::kTick, IfAlive(this, &QuorumUpload::OnTick));
   }
   std::vector<absl::AnyInvocable<void()>> due = std::exchange(due_, {});
@@ -232,6 +239,12 @@ void QuorumUpload::Append() {
   for (size_t i = 0; i < targets_.size(); ++i) {
     if (rules_.IsLive(i)) targets_[i].backlog.PushBack(Share(message(i), *context().pool));
   }
+}
+
+// Such a target is deferred until the quorum decides whether its stream may go on. A replica still reads
+// the messages of a cancelled stream, and that work would keep it from completing the others.
+bool QuorumUpload::Overflows(size_t index) const {
+  return context().trailing.Overflows(targets_[index].name, context().clock->Now());
 }
 
 void QuorumUpload::TakeStep(size_t index) {
@@ -284,10 +297,16 @@ void QuorumUpload::OnReached(bool in_event) {
 
 void QuorumUpload::LetTrail(size_t index, TimePoint now) {
   Target& target = targets_[index];
-  // Count what a hung replica has received, too. It holds a window and one more message.
-  const size_t unread = std::min(target.sent, window_bytes_ + rules_.largest(index));
-  target.trailing = context().trailing.Add(target.name, rules_.backlog(index) + unread,
-                                           IfAlive(this, &QuorumUpload::Evict, index), now, due_);
+  const size_t backlog = rules_.backlog(index), largest = rules_.largest(index);
+  const TrailingStreams::Stream stream{
+      // Count what a hung replica has received, too. It holds a window and one more message.
+      .bytes = backlog + std::min(target.sent, window_bytes_ + largest),
+      .upload_size = backlog + target.sent,
+      // A header or a checksum may accompany the one message.
+      .delivered = backlog == 0 && target.sent <= std::min(window_bytes_, largest + largest / 2),
+      .since = now};
+  target.trailing =
+      context().trailing.Add(target.name, stream, IfAlive(this, &QuorumUpload::Evict, index), due_);
 }
 
 void QuorumUpload::WarnIfFailed(const RawPeerResult& result) {

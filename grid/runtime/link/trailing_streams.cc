@@ -2,31 +2,54 @@
 
 #include <algorithm>
 #include <chrono>
+#include <iterator>
 #include <utility>
 
 #include "grid/base/invariant.h"
 
 namespace grid::internal {
+namespace {
 
-uint64_t TrailingStreams::Add(const std::string& route, size_t bytes, Cancel cancel, TimePoint now,
+constexpr std::chrono::seconds kRouteHungAfter{2};
+
+}  // namespace
+
+uint64_t TrailingStreams::Add(const std::string& route, const Stream& stream, Cancel cancel,
                               std::vector<Cancel>& due) {
-  constexpr std::chrono::seconds kHungAfter{2};
+  const TimePoint now = stream.since;
   // Their initial windows take a quarter of the peer's default max_window_bytes.
   constexpr size_t kMostStreamsIfHung = 256;
   std::lock_guard lock(mutex_);
   Route& of = routes_.try_emplace(route, Route{now}).first->second;
-  of.streams.emplace(++added_, Trailing{bytes, std::move(cancel)});
-  of.bytes += bytes;
-  const bool hung = now - of.progress >= kHungAfter;
+  of.streams.emplace(++added_, Trailing{stream, std::move(cancel)});
+  of.bytes += stream.bytes;
+  const bool hung = now - of.progress >= kRouteHungAfter;
   const size_t most_bytes = limits_.max_buffered_bytes / (hung ? 16 : 4);
   const size_t most_streams =
       std::min<size_t>(limits_.max_inflight / 4, hung ? kMostStreamsIfHung : SIZE_MAX);
-  while (of.streams.size() > 1 && (of.bytes > most_bytes || of.streams.size() > most_streams)) {
-    Trailing oldest = std::move(of.streams.extract(of.streams.begin()).mapped());
-    Deduct(of.bytes, oldest.bytes);
-    due.push_back(std::move(oldest.cancel));
+  while (of.streams.size() > 2 && (of.bytes > most_bytes || of.streams.size() > most_streams)) {
+    Trailing victim = std::move(of.streams.extract(ChooseVictim(of, now)).mapped());
+    Deduct(of.bytes, victim.bytes);
+    due.push_back(std::move(victim.cancel));
+    of.overflows_until = now + kRouteHungAfter;
   }
   return added_;
+}
+
+// Always spares the oldest stream, so that the slowest replica completes some and does not count as hung.
+TrailingStreams::Streams::iterator TrailingStreams::ChooseVictim(Route& route,
+                                                                 TimePoint now) const {
+  const auto old = std::next(route.streams.begin()), newest = std::prev(route.streams.end());
+  // A stream is stuck if a much later upload that is no smaller has overtaken it.
+  const std::optional<Stream>& success = route.last_success;
+  const bool stuck = success.has_value() && success->since - old->second.since >= kRouteHungAfter &&
+                     success->upload_size >= old->second.upload_size;
+  // Of the delivered streams, an old one is the most likely to be committed despite its cancellation.
+  if (stuck || old->second.delivered) return old;
+  // Admit a new stream now and then, because only its success can show that the others are stuck.
+  const auto previous = std::prev(newest);
+  const bool probes = newest->first == added_ && now - previous->second.since >= kRouteHungAfter;
+  return probes ? previous : newest;
 }
 
 void TrailingStreams::OnEnded(const std::string& route, uint64_t number, bool succeeded,
@@ -36,8 +59,18 @@ void TrailingStreams::OnEnded(const std::string& route, uint64_t number, bool su
   if (found == routes_.end()) return;
   Route& of = found->second;
   if (succeeded) of.progress = now;
-  if (const auto ended = of.streams.extract(number)) Deduct(of.bytes, ended.mapped().bytes);
+  if (const auto ended = of.streams.extract(number)) {
+    const Stream& stream = ended.mapped();
+    Deduct(of.bytes, stream.bytes);
+    if (succeeded) of.last_success = stream;
+  }
   if (of.streams.empty()) routes_.erase(found);
+}
+
+bool TrailingStreams::Overflows(const std::string& route, TimePoint now) {
+  std::lock_guard lock(mutex_);
+  const auto found = routes_.find(route);
+  return found != routes_.end() && now < found->second.overflows_until;
 }
 
 }  // namespace grid::internal

@@ -1,6 +1,6 @@
 // TrailingStreams: the streams of one manager that go on after their uploads have reached a quorum.
-// It bounds their number and bytes for each route, which is a peer and a subroute, by choosing the
-// oldest to cancel.
+// It bounds their number and bytes for each route, which is a peer and a subroute, by choosing streams
+// to cancel. As a rule it cancels the newest, because a slow replica has nearly finished the oldest.
 //
 // A healthy replica may be the last one in a burst of uploads. So the bounds are wide at first, and
 // narrow while a route completes none of its streams. Thread-safe.
@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,24 +26,39 @@ class TrailingStreams {
  public:
   using Cancel = absl::AnyInvocable<void()>;
 
+  struct Stream {
+    size_t bytes = 0;        // that it keeps in memory
+    size_t upload_size = 0;  // in bytes, with the part that the replica has read
+    // It is one small message that has been sent, so a cancellation would spare the replica no work.
+    bool delivered = false;
+    TimePoint since = {};  // its quorum
+  };
+
   explicit TrailingStreams(const Limits& limits) : limits_(limits) {}
 
   // Returns the stream's number. Appends the functions of the streams that must be cancelled to `due`.
-  uint64_t Add(const std::string& route, size_t bytes, Cancel cancel, TimePoint now,
+  uint64_t Add(const std::string& route, const Stream& stream, Cancel cancel,
                std::vector<Cancel>& due);
   // For each stream of an upload. `number` is 0 if it was not added.
   void OnEnded(const std::string& route, uint64_t number, bool succeeded, TimePoint now);
+  // Whether the route has lost a stream to its bounds a moment ago, and still has others.
+  bool Overflows(const std::string& route, TimePoint now);
 
  private:
-  struct Trailing {
-    size_t bytes;
+  struct Trailing : Stream {
     Cancel cancel;
   };
+  using Streams = std::map<uint64_t, Trailing>;
   struct Route {
     TimePoint progress;  // its last success, or its first stream
     size_t bytes = 0;
-    std::map<uint64_t, Trailing> streams = {};
+    Streams streams = {};
+    std::optional<Stream> last_success = {};
+    TimePoint overflows_until = {};
   };
+
+  Streams::iterator ChooseVictim(Route& route, TimePoint now) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Limits& limits_;
   std::mutex mutex_;

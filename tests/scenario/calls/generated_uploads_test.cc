@@ -1,10 +1,13 @@
 // Generated uploads to a quorum: each seed draws sizes, rates, latencies, windows, faults, cancellations
-// and stops. A third of the seeds have healthy replicas that are all equally slow.
+// and stops. A third of the seeds have healthy replicas that are all equally slow. A second test draws a
+// sustained load of many uploads beside a slower replica.
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <array>
 #include <deque>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -267,5 +270,158 @@ class UploadRun {
 };
 
 TEST(GeneratedUploads, KeepTheirPromises) { RunSeeds<UploadRun>(20); }
+
+// Writers on node 0 upload one object after another to two of three disks, of which the last is slower.
+// A quarter of the seeds have more and larger objects in flight than the writer's budget holds.
+class SustainedRun {
+ public:
+  explicit SustainedRun(uint64_t seed) : seed_(seed), random_(seed) {}
+
+  void Go() {
+    Start();
+    for (; running_ < writers_; ++running_) cluster_->Spawn(WriteObjects());
+    if (crowded_) {
+      RunUntilBegun(writers_ + 2);
+    } else {
+      CheckShare();
+      CheckRecovery();
+    }
+    ends_ = true;
+    ASSERT_TRUE(cluster_->RunUntil([&] { return running_ == 0; }, 1h));
+    ExpectWorkEnds(*cluster_);
+    EXPECT_EQ(cluster_->manager(0).Stats().upload_backlog_bytes, 0u);
+    for (size_t object = recovered_; object < begun_; ++object)
+      EXPECT_TRUE(disks_[2].files.contains(std::to_string(object))) << "object " << object;
+    for (const Disk& disk : disks_) {
+      for (const auto& [name, file] : disk.files) EXPECT_EQ(file.size(), chunks_) << name;
+    }
+  }
+  std::string story() const {
+    return absl::StrCat(crowded_ ? "crowded" : "steady", each_ ? ", each" : "", ", ", writers_,
+                        " writers, ", chunks_, " chunks of ", chunk_, ", window ", window_,
+                        ", budget ", budget_, ", ", per_object_ / 1ms, " ms or ", slower_percent_,
+                        " % more for an object");
+  }
+
+ private:
+  size_t Draw(int64_t least, int64_t most) { return random_.Between(least, most); }
+
+  void Start() {
+    cluster_.emplace(testing::ClusterOptions{
+        .nodes = 4,
+        .seed = seed_,
+        .network = {.min_latency = 50us, .max_latency = 200us},
+        .interleave = random_.OneIn(2),
+        .adjust =
+            [this](int node, ManagerOptions& options) {
+              if (node == 0) options.limits.max_buffered_bytes = budget_;
+            },
+        .setup =
+            [this](int node, Manager& manager) {
+              if (node == 0) return;
+              const auto upload = upload_kit::UploadWith({.bytes = window_, .max_bytes = 0});
+              EXPECT_TRUE(disks_[node - 1].Register(manager, upload).ok());
+            }});
+    for (Disk& disk : disks_) {
+      disk.clock = &cluster_->clock();
+      disk.per_chunk = per_object_ / chunks_;
+    }
+    disks_[2].per_chunk += disks_[2].per_chunk * slower_percent_ / 100;
+    ASSERT_TRUE(cluster_->StartAll());
+    const std::vector hosts = {cluster_->name(1), cluster_->name(2), cluster_->name(3)};
+    group_ = PeerGroup::Of(cluster_->manager(0), hosts).value();
+  }
+  void RunUntilBegun(size_t objects) {
+    ASSERT_TRUE(cluster_->RunUntil([&] { return begun_ >= objects; }, 1h));
+  }
+
+  void CheckShare() {
+    ASSERT_TRUE(cluster_->RunUntil([&] { return group_->Stats().dropped > 0; }, 10min));
+    RunUntilBegun(begun_ + 2 * trailing_);
+    const size_t before = disks_[2].files.size();
+    const size_t possible = 4 * trailing_;
+    cluster_->RunFor(disks_[2].per_chunk * chunks_ * possible);
+    EXPECT_GE(disks_[2].files.size() - before, possible * 2 / 3) << "of " << possible;
+  }
+  void CheckRecovery() {
+    disks_[2].per_chunk = disks_[0].per_chunk / 4;
+    cluster_->RunFor(std::max(disks_[2].free_at - cluster_->Now(), Duration(0)) +
+                     per_object_ * trailing_);
+    recovered_ = begun_;
+    RunUntilBegun(begun_ + trailing_);
+  }
+
+  asio::awaitable<void> WriteObjects() {
+    const auto upload = upload_kit::UploadWith({.bytes = window_});
+    while (!ends_) {
+      const std::string name = std::to_string(begun_++);
+      std::vector<PeerRequest<std::string>> targets;
+      for (const std::string& host : group_->Peers()) targets.push_back({host, "", name});
+      auto writing = each_ ? Write(group_->OpenQuorumEach(upload, targets).value())
+                           : Write(group_->OpenQuorum(upload, name).value());
+      const absl::Status outcome = co_await std::move(writing);
+      EXPECT_EQ(outcome, absl::OkStatus()) << "object " << name;
+      ends_ |= !outcome.ok();
+    }
+    --running_;
+  }
+
+  template <bool kEach>
+  asio::awaitable<absl::Status> Write(QuorumStream<Chunk, size_t, kEach> upload) {
+    const auto attached = std::make_shared<size_t>(0);
+    const auto entry = attached_.insert(attached_.end(), attached);
+    absl::Status status;
+    for (size_t n = 0; n < chunks_ && status.ok(); ++n) {
+      std::vector<Chunk> shards;
+      for (size_t i = 0; i < shards_; ++i) {
+        *attached += chunk_;
+        const auto release = [attached, size = chunk_] { *attached -= size; };
+        shards.push_back(
+            {static_cast<int>(n), Attachment(upload_kit::Zeros(chunk_), release).Unchecked()});
+      }
+      if constexpr (kEach) {
+        status = co_await upload.Write(shards);
+      } else {
+        status = co_await upload.Write(shards[0]);
+      }
+      if (crowded_) CheckBound();
+    }
+    const auto acks = co_await upload.Finish();
+    attached_.erase(entry);
+    co_return acks.status();
+  }
+
+  // Beyond half of the budget, each backlog may hold 256 KiB and two messages. A window and the message
+  // of a waiting write are attached too, but belong to no backlog.
+  void CheckBound() {
+    const size_t backlogs = writers_ * shards_, message = chunk_ + 8;
+    const size_t bound = budget_ / 2 + backlogs * ((256 << 10) + 2 * message);
+    size_t attached = 0;
+    for (const auto& bytes : attached_) attached += *bytes;
+    EXPECT_LE(attached, bound + backlogs * (window_ + 2 * message));
+    EXPECT_LE(cluster_->manager(0).Stats().upload_backlog_bytes, bound);
+  }
+
+  const uint64_t seed_;
+  testing::Random random_;
+  const bool crowded_ = random_.OneIn(4), each_ = random_.OneIn(2);
+  const size_t shards_ = each_ ? 3 : 1, writers_ = crowded_ ? Draw(4, 8) : Draw(1, 4);
+  const size_t chunks_ = crowded_ ? Draw(20, 30) : Draw(2, 6);
+  const size_t chunk_ = (crowded_ ? Draw(32, 64) : Draw(4, 8)) << 10;
+  const size_t window_ = chunk_ * Draw(1, crowded_ ? 2 : 8);
+  const size_t trailing_ = Draw(8, 16);  // about so many whole objects may go on after their quorum
+  const size_t budget_ = crowded_ ? Draw(1, 4) << 20 : 4 * trailing_ * chunks_ * chunk_;
+  const size_t slower_percent_ = random_.OneIn(2) ? Draw(15, 50) : Draw(50, 300);
+  const Duration per_object_ = random_.Between(10ms, 200ms);
+  std::array<Disk, 3> disks_;
+  size_t running_ = 0, begun_ = 0;
+  size_t recovered_ = SIZE_MAX;  // the first object since the slower disk has caught up
+  bool ends_ = false;
+  std::list<std::shared_ptr<size_t>> attached_;  // the bytes of each upload that awaits its quorum
+  std::optional<CheckedCluster> cluster_;
+  std::optional<PeerGroup> group_;
+};
+
+TEST(GeneratedUploads, HoldUnderSustainedLoad) { RunSeeds<SustainedRun>(12); }
 
 }  // namespace grid::generated_uploads_test

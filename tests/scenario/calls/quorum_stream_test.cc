@@ -239,14 +239,12 @@ TEST_F(QuorumStreamTest, RestEndsAtTheDeadline_OrAfterTheTimeoutOfARequest_OrAtO
 
 TEST_F(QuorumStreamTest, UploadsThatWaitForAHungDiskAreBounded_AndSpareTheOtherDisk) {
   disks_[2].fault = Fault::kHangs;
-  Start({.max_inflight = 400, .max_buffered_bytes = 160 * kChunk});
+  Start({.max_buffered_bytes = 160 * kChunk});
   const auto put = [&](const PeerGroup& to, size_t bytes) {
     return Put(to.OpenQuorum(upload_, "a").value(), 1, bytes);
   };
   second_[2].per_chunk = seconds(10);
   ASSERT_EQ(put(group_->Subroute("second"), kChunk), absl::OkStatus());
-  for (int i = 0; i < 110; ++i) ASSERT_EQ(put(*group_, 0), absl::OkStatus());
-  EXPECT_EQ(OpenStreams(), 1 + 400 / 4u);
   for (int i = 0; i < 50; ++i) ASSERT_EQ(put(*group_, kChunk - 1), absl::OkStatus());
   EXPECT_EQ(OpenStreams(), 1 + 160 / 4u);
   cluster().RunFor(seconds(2));
@@ -260,6 +258,14 @@ TEST_F(QuorumStreamTest, UploadsThatWaitForAHungDiskAreBounded_AndSpareTheOtherD
   EXPECT_EQ(second_[2].files.size(), 1u);
 }
 
+TEST_F(QuorumStreamTest, EmptyUploadsThatWaitForAHungDiskAreBoundedInNumber) {
+  disks_[2].fault = Fault::kHangs;
+  Start({.max_inflight = 400});
+  for (int i = 0; i < 110; ++i)
+    ASSERT_EQ(Put(group_->OpenQuorum(upload_, "a").value(), 1, 0), absl::OkStatus());
+  EXPECT_EQ(OpenStreams(), 400 / 4u);
+}
+
 TEST_F(QuorumStreamTest, HealthyReplicaKeepsABurstOfUploads) {
   disks_[2].per_chunk = milliseconds(1500);
   Start();
@@ -269,6 +275,33 @@ TEST_F(QuorumStreamTest, HealthyReplicaKeepsABurstOfUploads) {
   ASSERT_GT(OpenStreams(), 256u);
   cluster().RunFor(seconds(2));
   EXPECT_EQ(disks_[2].files.size(), 300u);
+}
+
+TEST_F(QuorumStreamTest, OverflowingReplicaGetsNoDataToWaste_ButStandsInForAHungOne) {
+  disks_[2].per_chunk = milliseconds(100);
+  Start({.max_inflight = 16});
+  const auto put = [&](const std::string& name) {
+    return Put(group_->OpenQuorum(upload_, name).value(), kFits);
+  };
+  for (int i = 0; i < 6; ++i) ASSERT_EQ(put(std::to_string(i)), absl::OkStatus());
+  EXPECT_EQ(group_->Stats().dropped, 2u);
+  disks_[1].fault = Fault::kHangs;
+  EXPECT_EQ(put("last"), absl::OkStatus());
+  EXPECT_EQ(disks_[2].files.size(), 4 + 1u);
+  EXPECT_FALSE(disks_[2].read.contains("5"));
+  disks_[1].fault = Fault::kNone;
+}
+
+TEST_F(QuorumStreamTest, StatsShowTheBacklogs_AndCountASharedMessageOnce) {
+  for (Disk& disk : disks_) disk.per_chunk = seconds(1);
+  Start();
+  const auto counted = [&] { return cluster().manager(0).Stats().upload_backlog_bytes; };
+  Writer writer = Open();
+  ASSERT_EQ(Write(writer, kFits), absl::OkStatus());
+  EXPECT_GT(counted(), kFits / 2 * kChunk);
+  EXPECT_LE(counted(), kFits * (kChunk + 1));
+  writer.Cancel();
+  EXPECT_EQ(counted(), 0u);
 }
 
 // Node 2 still writes its copy when the writer's manager ends.

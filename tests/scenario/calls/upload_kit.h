@@ -2,6 +2,7 @@
 #ifndef GRID_TESTS_SCENARIO_CALLS_UPLOAD_KIT_H_
 #define GRID_TESTS_SCENARIO_CALLS_UPLOAD_KIT_H_
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -9,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "grid/base/clock.h"
 #include "grid/quorum_stream.h"
 #include "grid/sleep.h"
 
@@ -43,7 +45,7 @@ struct Disk {
       file.push_back((*chunk)->value);
       read[name] += (*chunk)->attachment.size();
       if (per_chunk == Duration(0)) continue;
-      const absl::Status slept = co_await Sleep(per_chunk);
+      const absl::Status slept = co_await Sleep(TimeForAChunk());
       if (!slept.ok()) co_return slept;
     }
     if (fault == Fault::kFailsToCommit) co_return absl::InternalError("fsync has failed");
@@ -51,6 +53,11 @@ struct Disk {
     if (fault == Fault::kNoResult) co_return absl::OkStatus();
     if (fault == Fault::kTwoResults) (co_await stream.Write(size_t{0})).IgnoreError();
     co_return co_await stream.Write(file.size());
+  }
+  Duration TimeForAChunk() {
+    if (clock == nullptr) return per_chunk;
+    free_at = std::max(free_at, clock->Now()) + per_chunk;
+    return free_at - clock->Now();
   }
   absl::Status Register(Manager& manager, const Upload& upload, std::string subroute = {}) {
     const auto store = [this](const std::string& name, Upload::HandlerStream& stream,
@@ -63,6 +70,8 @@ struct Disk {
   size_t fault_after = 0;                              // chunks
   std::map<std::string, size_t> read = {};             // bytes of each object
   std::map<std::string, std::vector<int>> files = {};  // the chunks of the committed objects
+  Clock* clock = nullptr;  // with it, the disk writes one chunk at a time for all streams
+  TimePoint free_at = {};
 };
 
 inline BytesView Zeros(size_t size) {

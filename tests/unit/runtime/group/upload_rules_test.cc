@@ -176,4 +176,76 @@ TEST_F(UploadRulesTest, LostQuorumHalfClosesNoTarget) {
   EXPECT_EQ(rules_.TakeStep(2), Step::kNone);
 }
 
+// Appends until a backlog is full, and returns the number of messages.
+size_t Fill(UploadRules& rules, bool memory_is_short, size_t bytes = 64 << 10) {
+  size_t messages = 0;
+  for (rules.Advance({}, memory_is_short); rules.HasRoom(); rules.Advance({}, memory_is_short)) {
+    rules.Append([bytes](size_t) { return bytes; });
+    ++messages;
+  }
+  return messages;
+}
+
+TEST(UploadRulesWithShortMemory, NewBacklogHoldsAnInitialWindow_AndGrowsLater) {
+  UploadRules rules(3, 2, UploadRules::BacklogFor({}, 0), {}), tiny = rules, large = rules;
+  EXPECT_EQ(Fill(rules, true), 4 + 1u);
+  EXPECT_EQ(Fill(rules, false), 256 - 4u);
+  EXPECT_EQ(Fill(tiny, true, 0), 8192 + 1u);
+  EXPECT_EQ(Fill(large, true, 4 << 20), 2u);
+}
+
+TEST(UploadRulesWithShortMemory, BacklogKeepsItsSize_AndNoOtherGrowsToIt) {
+  UploadRules rules(2, 1, UploadRules::BacklogFor({}, 0), {});
+  const auto send = [&](size_t target, size_t bytes) {
+    ASSERT_EQ(rules.TakeStep(target), Step::kWrite);
+    rules.OnWritten(target, bytes);
+  };
+  for (int i = 0; i < 100; ++i) {
+    rules.Append([](size_t) { return size_t{64} << 10; });
+    send(0, 64 << 10);
+  }
+  for (int i = 0; i < 5; ++i) {
+    EXPECT_EQ(Fill(rules, true), 1u);
+    send(1, 64 << 10);
+  }
+  EXPECT_EQ(Fill(rules, true), 0u);
+}
+
+TEST_F(UploadRulesTest, DeferredTargetResumesOnceItsBacklogIsFull) {
+  rules_.Defer(2);
+  Write(kBacklog / kMessage);
+  EXPECT_TRUE(rules_.IsDeferred(2));
+  Write(1000);
+  EXPECT_FALSE(rules_.IsDeferred(2));
+  EXPECT_EQ(Dropped(), 0);
+}
+
+TEST_F(UploadRulesTest, DeferredTargetReplacesAFailedOne) {
+  rules_.Defer(2);
+  Append();
+  EXPECT_EQ(rules_.TakeStep(2), Step::kNone);
+  rules_.OnEnded(0, false);
+  EXPECT_EQ(rules_.TakeStep(2), Step::kWrite);
+}
+
+TEST_F(UploadRulesTest, DeferredTargetReplacesOneThatStallsForItsAllowance) {
+  rules_.Defer(2);
+  rules_.Advance(now_ += 1min);  // the source is slow
+  EXPECT_EQ(rules_.TakeStep(2), Step::kNone);
+  rules_.Finish();
+  EXPECT_EQ(rules_.TakeStep(0), Step::kHalfClose);
+  rules_.Advance(now_ + 1999ms);
+  EXPECT_EQ(rules_.TakeStep(2), Step::kNone);
+  rules_.Advance(now_ + 2s);
+  EXPECT_EQ(rules_.TakeStep(2), Step::kHalfClose);
+}
+
+TEST_F(UploadRulesTest, OnlyASpareTargetStaysDeferred) {
+  rules_.Defer(1);
+  rules_.Defer(2);
+  Append();
+  EXPECT_EQ(rules_.TakeStep(1), Step::kWrite);
+  EXPECT_EQ(rules_.TakeStep(2), Step::kNone);
+}
+
 }  // namespace grid::internal::upload_rules_test
