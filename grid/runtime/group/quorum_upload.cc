@@ -173,7 +173,8 @@ void QuorumUpload::EndWait(ReadyCompletion ready, bool in_event) {
     unwritten.clear();
     if (blocks) return ready.Run(nullptr);
     const LoopRef home{context().loops, 0};
-    in_event ? CompleteFromEvent(home, std::move(ready)) : CompleteLater(home, std::move(ready));
+    if (in_event) return CompleteFromEvent(home, std::move(ready));
+    CompleteLater(home, std::move(ready));
   });
 }
 
@@ -278,7 +279,11 @@ void QuorumUpload::DropAll(const absl::Status& cause) {
 void QuorumUpload::OnReached(bool in_event) {
   std::vector<RawPeerResult> responses;
   for (RawPeerResult& result : std::exchange(results_, {})) {
-    result.response.ok() ? responses.push_back(std::move(result)) : WarnIfFailed(result);
+    if (result.response.ok()) {
+      responses.push_back(std::move(result));
+    } else {
+      WarnIfFailed(result);
+    }
   }
   if (terms_.checks_majority) {
     due_.emplace_back([this] { set_->WarnIfMinority(terms_.size.needed); });
