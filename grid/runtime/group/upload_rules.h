@@ -7,9 +7,9 @@
 // Each target has an allowance. A write that waits for the target while a quorum is idle uses it up,
 // and other time refills it. A target without allowance is a straggler.
 //
-// The windows of the faster targets hide their work: once the slowest sets the pace, they take each
-// message at once, however little faster they are. So they count as busy for as long as a message took
-// before. In effect a target stays while it keeps half of the upload's earlier pace.
+// Once the slowest target sets the pace, the others always have room in their windows. They accept each
+// message at once and look idle, even if they are only slightly faster. So they count as busy for as
+// long as a message took before. In effect a target stays while it keeps half of the earlier pace.
 //
 // A target can be deferred: it takes no step while the others make progress and suffice for the quorum.
 //
