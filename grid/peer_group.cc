@@ -1,18 +1,15 @@
 #include "grid/peer_group.h"
 
 #include <algorithm>
-#include <boost/asio/bind_cancellation_slot.hpp>
-#include <deque>
-#include <mutex>
 #include <set>
 
 #include "absl/strings/str_cat.h"
-#include "grid/base/if_alive.h"
-#include "grid/quorum_stream.h"
 #include "grid/routing/rendezvous.h"
 #include "grid/runtime/group/any_peer_route.h"
+#include "grid/runtime/group/enough_connections.h"
 #include "grid/runtime/group/fan_out.h"
 #include "grid/runtime/group/group_call.h"
+#include "grid/runtime/group/group_stream.h"
 #include "grid/runtime/group/peer_set.h"
 #include "grid/runtime/group/quorum_upload.h"
 #include "grid/runtime/io/io_loop.h"
@@ -31,10 +28,6 @@ using internal::GroupCall;
 
 absl::Status Unencodable(const absl::Status& encoded) {
   return encoded.ok() ? encoded : NotSent(internal::PayloadError("request", encoded));
-}
-
-absl::Status MovedUploadError() {
-  return NotSent(absl::FailedPreconditionError("this QuorumStream was moved: use the new one"));
 }
 
 absl::StatusOr<std::vector<std::string>> DistinctPeerNames(const internal::ManagerCore& core,
@@ -86,101 +79,6 @@ absl::Status ResolveQuorumTargets(const internal::GroupRoute& group,
   }
   return status.ok() ? status : NotSent(status);
 }
-
-// Reports a stream of AnyPeer to its group.
-class GroupStream final : public StreamObserver {
- public:
-  GroupStream(const std::shared_ptr<internal::PeerSet>& set, ChosenPeer to, HandlerId handler)
-      : set_(set), to_(std::move(to)), handler_(handler) {}
-
-  void OnFirstMessage() override {
-    if (const auto set = set_.lock()) set->OnStreamMessage(to_);
-  }
-  void OnEnded(const absl::Status& status, bool drains) override {
-    if (const auto set = set_.lock())
-      set->OnStreamEnded(to_, handler_, drains ? absl::CancelledError() : status);
-  }
-
- private:
-  const std::weak_ptr<internal::PeerSet> set_;
-  const ChosenPeer to_;
-  const HandlerId handler_;
-};
-
-// Waits for all peers at once, until enough of them take calls or too many have failed. A draining peer
-// counts only after the first dial of every peer has ended, because one of those dials may still
-// reach a peer that takes calls.
-class EnoughConnections final : public std::enable_shared_from_this<EnoughConnections> {
- public:
-  EnoughConnections(const internal::ManagerContext& context, size_t needed,
-                    std::chrono::milliseconds timeout)
-      : home_{context.loops, 0},
-        needed_(needed),
-        deadline_(internal::DeadlineAfter(context.clock->Now(), timeout)) {}
-
-  void Start(const std::vector<ChosenPeer>& peers, WriteHandler completion) {
-    OnCancellation(completion.cancellation_slot(),
-                   internal::IfAlive(this, &EnoughConnections::Cancel));
-    std::lock_guard lock(mutex_);
-    completion_ = std::move(completion);
-    possible_ = untried_ = peers.size();
-    if (needed_ == 0) return End(absl::OkStatus());
-    if (peers.empty()) return End(internal::EmptyGroupError());
-    if (peers.size() < needed_) {
-      return End(absl::UnavailableError(
-          absl::StrCat(needed_, " connected peers are needed, but the group has ", peers.size())));
-    }
-    for (const ChosenPeer& to : peers) Wait(to.peer, /*first_dial=*/true);
-  }
-
- private:
-  void Wait(const std::shared_ptr<internal::Peer>& peer, bool first_dial) {
-    const auto done = [self = shared_from_this(), peer, first_dial](const absl::Status& status) {
-      self->OnWaited(peer, status, first_dial);
-    };
-    peer->StartWaitConnected(
-        deadline_, WriteHandler(asio::bind_cancellation_slot(signals_.emplace_back().slot(), done)),
-        first_dial);
-  }
-  void OnWaited(const std::shared_ptr<internal::Peer>& peer, const absl::Status& status,
-                bool first_dial) {
-    std::lock_guard lock(mutex_);
-    if (!completion_) return;
-    untried_ -= first_dial;
-    // Wait again for a peer that has disconnected while the others were awaited.
-    std::erase_if(connected_, [this](const std::shared_ptr<internal::Peer>& earlier) {
-      if (needed_ == 1 || earlier->state() == ConnectionState::kConnected) return false;
-      Wait(earlier, /*first_dial=*/false);
-      return true;
-    });
-    if (status.ok()) connected_.push_back(peer);
-    size_t counted = 0;
-    for (const auto& one : connected_) counted += untried_ == 0 || !one->drains();
-    if (counted >= needed_) return End(absl::OkStatus());
-    if (status.ok()) return;
-    if (first_dial) return Wait(peer, /*first_dial=*/false);
-    if (--possible_ < needed_) End(internal::GroupError(status, *peer));
-  }
-  void Cancel() {
-    std::lock_guard lock(mutex_);
-    End(absl::CancelledError("cancelled"));
-  }
-  void End(const absl::Status& status) {
-    if (!completion_) return;
-    CompleteLater(home_, completion_.With(status));
-    for (asio::cancellation_signal& signal : signals_)
-      signal.emit(asio::cancellation_type::terminal);
-  }
-
-  const LoopRef home_;
-  const size_t needed_;
-  const TimePoint deadline_;
-  std::mutex mutex_;  // guards all below
-  WriteHandler completion_;
-  size_t possible_ = 0, untried_ = 0;
-  internal::PeerList connected_;
-  std::deque<asio::cancellation_signal> signals_;
-};
 
 }  // namespace
 
@@ -249,7 +147,7 @@ absl::StatusOr<Stream> AnyPeer::OpenStream(HandlerId handler, BytesView initial,
     } else if (absl::StatusOr<Stream> stream = call.OpenStream(*to.peer, initial, options);
                stream.ok()) {
       std::shared_ptr<StreamEnd> end = StreamEnd::Take(*std::move(stream));
-      end->Observe(std::make_shared<GroupStream>(to_.set, to, handler));
+      end->Observe(std::make_shared<internal::GroupStream>(to_.set, to, handler));
       return Stream(std::move(end));
     } else {
       refusal = stream.status();
@@ -325,8 +223,9 @@ absl::Status PeerGroup::WaitConnectedBlocking(size_t peers,
 
 void PeerGroup::StartWaitConnected(size_t peers, std::chrono::milliseconds timeout,
                                    WriteHandler completion) const {
-  std::make_shared<EnoughConnections>(to_.set->core()->context(), peers, timeout)
-      ->Start(to_.set->All(nullptr, to_.view.get()), std::move(completion));
+  internal::WaitForEnoughConnections(to_.set->core()->context(),
+                                     to_.set->All(nullptr, to_.view.get()), peers, timeout,
+                                     std::move(completion));
 }
 
 PeerGroup PeerGroup::Subroute(std::string_view path) const {
@@ -427,40 +326,6 @@ absl::StatusOr<internal::UploadHandle> PeerGroup::StartUpload(
 }
 
 namespace internal {
-
-void StartUploadWrite(const UploadHandle& upload, UploadMessages messages,
-                      WriteHandler completion) {
-  if (upload == nullptr) return completion.Post(MovedUploadError());
-  upload->Write(std::move(messages), std::move(completion));
-}
-
-void StartUploadFinish(const UploadHandle& upload, RawQuorumCompletion completion) {
-  if (upload == nullptr) return completion.Post(MovedUploadError());
-  upload->Finish(std::move(completion));
-}
-
-absl::Status WriteUpload(const UploadHandle& upload, UploadMessages messages,
-                         UploadTimeout timeout) {
-  if (upload == nullptr) return MovedUploadError();
-  if (absl::Status may = upload->CheckMayBlock(); !may.ok()) return NotSent(may);
-  const QuorumUpload::Blocking blocking{timeout};
-  return BlockingCall<absl::Status>([&](auto completion) {
-    upload->Write(std::move(messages), WriteHandler(std::move(completion)), &blocking);
-  });
-}
-
-RawQuorum FinishUpload(const UploadHandle& upload, UploadTimeout timeout) {
-  if (upload == nullptr) return MovedUploadError();
-  if (absl::Status may = upload->CheckMayBlock(); !may.ok()) return NotSent(may);
-  const QuorumUpload::Blocking blocking{timeout};
-  return BlockingCall<RawQuorum>([&](auto completion) {
-    upload->Finish(RawQuorumCompletion(std::move(completion)), &blocking);
-  });
-}
-
-void CancelUpload(const UploadHandle& upload) {
-  if (upload != nullptr) upload->Cancel(/*unless_finishing=*/false);
-}
 
 void StartNextResult(const std::shared_ptr<FanOut>& calls, RawResultCompletion completion) {
   if (calls == nullptr) return completion.Post(std::nullopt);
