@@ -186,6 +186,18 @@ if(GRID_BENCH_PEERS)
   endif()
 endif()
 
+# The Python package beside grpcio.
+if(TARGET grid_python)
+  file(
+    GENERATE OUTPUT "${GRID_BIN_DIR}/bench_python"
+    CONTENT "#!/bin/sh
+export PYTHONPATH='${PROJECT_BINARY_DIR}/python'
+exec '${GRID_PYTHON_PROGRAM}' -B '${CMAKE_CURRENT_SOURCE_DIR}/python/bench_python.py' \"$@\"
+"
+    FILE_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE
+  )
+endif()
+
 # The counts that do not depend on the speed of the machine have budgets. They hold for an optimised
 # build, and that of the instructions only for one compiler and one instruction set.
 set(budgets "")
@@ -211,6 +223,9 @@ endif()
 # All of the above, for tools/bench; and that it runs all that was built here.
 get_property(programs DIRECTORY PROPERTY BUILDSYSTEM_TARGETS)
 add_custom_target(benchmarks DEPENDS ${programs})
+if(TARGET grid_python)
+  add_dependencies(benchmarks grid_python)
+endif()
 add_test(
   NAME tools_bench_smoke
   COMMAND "${PROJECT_SOURCE_DIR}/tools/bench" --smoke --no-build --build-dir "${PROJECT_BINARY_DIR}"

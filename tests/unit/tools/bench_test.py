@@ -220,6 +220,17 @@ class BenchTest(unittest.TestCase):
         self.assertEqual([row in readme.read_text() for row in rows], [True, True, False, True])
         self.assertEqual(sum("--batched" in run for run in self.lines("runs")), 2)
 
+    def test_python_is_held_against_grpcio_in_the_same_round(self) -> None:
+        for server in ("bench_default", "bench_grpc"):
+            self.program(server)
+        self.program("bench_python", *({"client_cpu_s": cpu} for cpu in (0.02, 0.1, 0.06, 0.1)))
+        page = self.page()
+        out = self.bench("--python", "--only", "(blocking|awaited) call", "--repetitions", "1",
+                         "--markdown", str(page), status=1).stdout
+        verdicts = [line.split()[-1] for line in out.splitlines() if "CPU vs grpcio" in line]
+        self.assertEqual(verdicts, ["pass", "FAIL"])
+        self.assertIn("| a blocking call of 512 B | 20.0 | 100 | 0.200 |", page.read_text())
+
     def test_reused_listing_has_a_budget_for_the_clients_allocations(self) -> None:
         self.program("bench_default", {"client_allocations": 11_000, "server_allocations": 100_000})
         out = self.bench("--quick", "--only", "grid reused$", "--repetitions", "1", "--no-counts", status=1).stdout

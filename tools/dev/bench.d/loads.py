@@ -76,6 +76,7 @@ class Case:
     options: Words = ()  # where it departs from the default options; empty: nowhere
     timing: tuple[str, str] | None = None  # its own warm-up and duration, in place of those of the run
     client: str | None = None  # "gridctl" for a gridnode; otherwise the program is its own client
+    server: str = ""  # the program that serves, if it is another one
     released: bool = False  # the programs are those of the last release; with a `client`, those of --release
     preload: str = ""  # the name of a library for the LD_PRELOAD of both ends
     cost: str = ""  # the key of a figure that codec_costs.py measures once, outside the rounds

@@ -13,6 +13,7 @@ from typing import Any
 # A command that prints the version, by the title of the system.
 VERSION_COMMANDS = {
     "gRPC": ("pkg-config", "--modversion", "grpc++"),
+    "grpcio": ("dpkg-query", "--show", "--showformat=${Version}", "python3-grpcio"),
     "Cap'n Proto": ("pkg-config", "--modversion", "capnp-rpc"),
     "ZeroMQ": ("pkg-config", "--modversion", "libzmq"),
     "CAF": ("dpkg-query", "--show", "--showformat=${Version}", "libcaf-dev"),

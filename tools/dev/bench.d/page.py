@@ -8,6 +8,7 @@ import cases
 import headline_plots
 import loads
 import overload_plot
+import python_rows
 import reporting
 import running
 import tables
@@ -16,6 +17,7 @@ from results import Run
 MARKS = "<!-- bench: begin -->", "<!-- bench: end -->"
 # A page with both pairs of marks shows two runs: the headline rows, and any other rows.
 FURTHER_MARKS = "<!-- further bench: begin -->", "<!-- further bench: end -->"
+PYTHON_MARKS = "<!-- python bench: begin -->", "<!-- python bench: end -->"
 PLOTS = {"latency": "Latency against offered load", "throughput": "Throughput against the size of the payload",
          "overload": "Goodput and p99 against offered load"}
 SHORTEST_ROUND = "1s"
@@ -115,6 +117,13 @@ def write_readme(readme: pathlib.Path, run: Run) -> None:
     table = tables.as_markdown(tables.headline(run, brief=True))
     origin = paragraph(f"Each figure is the median of {run.rounds} rounds of {run.duration} ({run.machine['cpu']}).")
     readme.write_text(f"{head}{table}\n{origin}{tail}", encoding="utf-8")
+
+
+def write_python(page: pathlib.Path, run: Run) -> None:
+    head, tail = split_at_marks(page, PYTHON_MARKS if PYTHON_MARKS[0] in page.read_text(encoding="utf-8") else MARKS)
+    parts = [tables.as_markdown(python_rows.table(run)), paragraph(reporting.describe(run)),
+             paragraph(f"Command: `{run.command}`"), *(["Notes:\n", bullets(run.notes)] if run.notes else [])]
+    page.write_text(head + "\n".join(parts) + tail, encoding="utf-8")
 
 
 def write(page: pathlib.Path, run: Run, headline: bool) -> None:

@@ -156,7 +156,7 @@ def has_option(program: pathlib.Path, option: str) -> bool:
 def server_command(case: Case, folder: pathlib.Path, port: int) -> Command:
     if case.client:
         return [folder / case.program, "--local", f"http://127.0.0.1:{port}"]
-    return [folder / case.program, "serve", f"127.0.0.1:{port}"]
+    return [folder / (case.server or case.program), "serve", f"127.0.0.1:{port}"]
 
 
 def client_command(case: Case, folder: pathlib.Path, port: int, pids: list[int]) -> Command:

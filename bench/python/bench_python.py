@@ -1,0 +1,208 @@
+"""bench_python: the Python package beside grpcio, with the command line of bench/common/program.h.
+
+    bench_python run ADDRESS --library grid --mode echo --inflight 64 --size 512 --caller coroutine
+    bench_python serve ADDRESS --library grpcio
+
+The other end is bench_default or bench_grpc. Both libraries get and return bytes, and encode nothing.
+"""
+
+import argparse
+import asyncio
+import functools
+import json
+import math
+import signal
+import time
+from collections.abc import AsyncIterable, Awaitable, Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, Protocol
+
+ECHO_ID, DOWNLOAD_ID = 9, 17  # see bench/e2e/grid_default.cc
+ECHO_METHOD, DOWNLOAD_METHOD = "/bench/Echo", "/bench/OneWay/"  # see bench/peers/grpc_client.h
+ITEMS_PER_CLOCK_READ = 256
+
+
+class Library(Protocol):
+    def blocking_echo(self) -> Callable[[bytes], bytes]: ...
+    def awaited_echo(self) -> Callable[[bytes], Awaitable[bytes]]: ...
+    def blocking_download(self, item: bytes) -> Iterable[bytes]: ...
+    def awaited_download(self, item: bytes) -> AsyncIterable[bytes]: ...
+    def serve(self, wait: Callable[[], None]) -> None: ...
+
+
+class Grid:
+    def __init__(self, address: str) -> None:
+        import grid
+        self.grid: Any = grid
+        self.address = address
+        self.echo = self.grid.Handler[grid.Raw, grid.Raw](ECHO_ID)
+        self.download = self.grid.Handler[grid.Raw, grid.Raw](DOWNLOAD_ID)
+        self.client = self.grid.Client(address)
+
+    def blocking_echo(self) -> Callable[[bytes], bytes]:
+        return functools.partial(self.client.call, self.echo)
+
+    def awaited_echo(self) -> Callable[[bytes], Awaitable[bytes]]:
+        return functools.partial(self.client.aio.call, self.echo)
+
+    def blocking_download(self, item: bytes) -> Iterable[bytes]:
+        stream: Iterable[bytes] = self.client.stream(self.download, item)
+        return stream
+
+    def awaited_download(self, item: bytes) -> AsyncIterable[bytes]:
+        stream: AsyncIterable[bytes] = self.client.aio.stream(self.download, item)
+        return stream
+
+    def serve(self, wait: Callable[[], None]) -> None:
+        node = self.grid.Node(local=self.address)
+        node.handle(self.echo)(lambda request: request)
+        with node:
+            wait()
+
+
+class Grpcio:
+    OPTIONS = [("grpc.enable_http_proxy", 0), ("grpc.minimal_stack", 1), ("SingleThreadedUnaryStream", 1)]
+
+    def __init__(self, address: str) -> None:
+        import grpc  # type: ignore[import]
+        self.grpc: Any = grpc
+        self.address = address
+
+    def open(self, api: Any) -> Any:
+        """Keeps the channel, because grpcio closes one that is collected."""
+        self.channel = api.insecure_channel(self.address, self.OPTIONS)
+        return self.channel
+
+    def blocking_echo(self) -> Callable[[bytes], bytes]:
+        echo: Callable[[bytes], bytes] = self.open(self.grpc).unary_unary(ECHO_METHOD)
+        return echo
+
+    def awaited_echo(self) -> Callable[[bytes], Awaitable[bytes]]:
+        echo: Callable[[bytes], Awaitable[bytes]] = self.open(self.grpc.aio).unary_unary(ECHO_METHOD)
+        return echo
+
+    def blocking_download(self, item: bytes) -> Iterable[bytes]:
+        stream: Iterable[bytes] = self.open(self.grpc).unary_stream(f"{DOWNLOAD_METHOD}{len(item)}")(b"")
+        return stream
+
+    def awaited_download(self, item: bytes) -> AsyncIterable[bytes]:
+        stream: AsyncIterable[bytes] = self.open(self.grpc.aio).unary_stream(f"{DOWNLOAD_METHOD}{len(item)}")(b"")
+        return stream
+
+    def serve(self, wait: Callable[[], None]) -> None:
+        _, service, method = ECHO_METHOD.split("/")
+        echo = self.grpc.unary_unary_rpc_method_handler(lambda request, _: request)
+        handlers = [self.grpc.method_handlers_generic_handler(service, {method: echo})]
+        server = self.grpc.server(ThreadPoolExecutor(), handlers, options=self.OPTIONS)
+        server.add_insecure_port(self.address)
+        server.start()
+        wait()
+        server.stop(0)
+
+
+class Meter:
+    """Counts the responses after the warm-up, and the CPU time of all threads of this process."""
+
+    def __init__(self, warm_up: float, duration: float) -> None:
+        self.warm_up, self.duration = warm_up, duration
+        self.begin = self.end = math.inf
+        self.requests = self.errors = 0
+        self.cpu_at_begin: float | None = None
+        self.report: dict[str, float | None] = {}
+
+    def count(self, responses: int, whole: bool) -> bool:
+        """Returns whether the run goes on. The warm-up starts at the first response."""
+        now = time.monotonic()
+        self.errors += not whole
+        self.requests += responses
+        if self.cpu_at_begin is None:
+            self.begin = min(self.begin, now + self.warm_up)
+            if now >= self.begin:
+                self.begin, self.end, self.requests = now, now + self.duration, 0
+                self.cpu_at_begin = time.process_time()
+        elif now >= self.end and not self.report:
+            self.report = {"requests": self.requests, "seconds": now - self.begin, "errors": self.errors,
+                           "rps": self.requests / (now - self.begin), "p50_us": None,
+                           "client_cpu_s": time.process_time() - self.cpu_at_begin}
+        return not self.report
+
+
+def run_blocking(library: Library, mode: str, payload: bytes, meter: Meter) -> None:
+    if mode == "echo":
+        echo = library.blocking_echo()
+        while meter.count(1, len(echo(payload)) == len(payload)):
+            pass
+        return
+    for index, item in enumerate(library.blocking_download(payload)):
+        if index % ITEMS_PER_CLOCK_READ == 0 and not meter.count(ITEMS_PER_CLOCK_READ, len(item) == len(payload)):
+            return
+
+
+async def run_awaited(library: Library, mode: str, inflight: int, payload: bytes, meter: Meter) -> None:
+    async def call_repeatedly(echo: Callable[[bytes], Awaitable[bytes]]) -> None:
+        while meter.count(1, len(await echo(payload)) == len(payload)):
+            pass
+
+    if mode == "echo":
+        echo = library.awaited_echo()
+        await asyncio.gather(*(call_repeatedly(echo) for _ in range(inflight)))
+        return
+    index = 0
+    async for item in library.awaited_download(payload):
+        index += 1
+        if index % ITEMS_PER_CLOCK_READ == 0 and not meter.count(ITEMS_PER_CLOCK_READ, len(item) == len(payload)):
+            return
+
+
+def encoded_string(size: int) -> bytes:
+    """A MessagePack string in its shortest form, which is how bench_default returns it."""
+    marker, width = (0xd9, 1) if size < 1 << 8 else (0xda, 2) if size < 1 << 16 else (0xdb, 4)
+    return bytes([marker]) + size.to_bytes(width, "big") + b"x" * size
+
+
+def seconds(text: str) -> float:
+    for unit, factor in (("ms", 1e-3), ("us", 1e-6), ("s", 1), ("m", 60)):
+        if text.endswith(unit):
+            return float(text.removesuffix(unit)) * factor
+    raise ValueError(text)
+
+
+def parse_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="bench_python", description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("role", choices=["run", "serve"])
+    parser.add_argument("address")
+    parser.add_argument("--library", choices=["grid", "grpcio"], default="grid")
+    parser.add_argument("--mode", choices=["echo", "oneway"], default="echo")
+    parser.add_argument("--caller", choices=["blocking", "coroutine"], default="blocking")
+    parser.add_argument("--inflight", type=int, default=1, help="calls of coroutines")
+    parser.add_argument("--size", type=int, default=512, help="bytes of payload, at least 32")
+    parser.add_argument("--duration", type=seconds, default=2)
+    parser.add_argument("--warm-up", type=seconds, default=0.5)
+    parser.add_argument("--server-pid", help="ignored")
+    return parser.parse_args()
+
+
+def main() -> None:
+    options = parse_options()
+
+    def wait_for_stop() -> None:
+        print("ready", options.address, flush=True)
+        signal.sigwait({signal.SIGTERM})
+
+    if options.role == "serve":
+        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+    library: Library = Grid(options.address) if options.library == "grid" else Grpcio(options.address)
+    if options.role == "serve":
+        library.serve(wait_for_stop)
+        return
+    payload, meter = encoded_string(options.size), Meter(options.warm_up, options.duration)
+    if options.caller == "blocking":
+        run_blocking(library, options.mode, payload, meter)
+    else:
+        asyncio.run(run_awaited(library, options.mode, options.inflight, payload, meter))
+    print(json.dumps({"system": options.library, "size": options.size, **meter.report}), flush=True)
+
+
+if __name__ == "__main__":
+    main()
