@@ -123,14 +123,14 @@ inline std::vector<PyMethodDef>& ExportedFunctions() {
 // Adds `kFunction` to the module grid._native. `labels` names its parameters.
 template <auto kFunction, typename... Labels>
 bool Export(const char* name, Labels... labels) {
-  static const Label kLabels[] = {labels..., ""};
+  static const Label names[] = {labels..., ""};
   const auto call = +[](PyObject*, PyObject* const* objects, Py_ssize_t count) -> PyObject* {
     try {  // no catch (...), which would stop the unwinding of a daemon thread
-      if constexpr (std::is_void_v<decltype(Invoke(kFunction, kLabels, objects, count))>) {
-        Invoke(kFunction, kLabels, objects, count);
+      if constexpr (std::is_void_v<decltype(Invoke(kFunction, names, objects, count))>) {
+        Invoke(kFunction, names, objects, count);
         return Py_NewRef(Py_None);
       } else {
-        return ToPython(Invoke(kFunction, kLabels, objects, count));
+        return ToPython(Invoke(kFunction, names, objects, count));
       }
     } catch (const PythonError&) {
       return nullptr;

@@ -89,8 +89,8 @@ PyObject* ToPython(const absl::StatusOr<T>& result) {
 }
 template <typename... T>
 PyObject* TupleOf(const T&... values) {
-  static constexpr char kFormat[] = {'(', (static_cast<void>(sizeof(T)), 'N')..., ')', 0};
-  return Py_BuildValue(kFormat, (PyErr_Occurred() != nullptr ? nullptr : ToPython(values))...);
+  static constexpr char format[] = {'(', (static_cast<void>(sizeof(T)), 'N')..., ')', 0};
+  return Py_BuildValue(format, (PyErr_Occurred() != nullptr ? nullptr : ToPython(values))...);
 }
 
 struct PythonError {};  // thrown when a Python exception has been set
