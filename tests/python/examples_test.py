@@ -1,5 +1,4 @@
 """The examples of the manual, of the README and of tools/, and the types that users see."""
-import os
 import re
 import subprocess
 import sys
@@ -7,7 +6,7 @@ import sys
 import pytest
 
 import grid
-from programs import LIMIT, ROOT, Program, free_address, gridnode, script, until
+from programs import BIN, LIMIT, ROOT, Program, free_address, gridnode, script, until
 
 
 def blocks(page, fence, address):
@@ -59,7 +58,7 @@ def test_public_names_have_docstrings():
 
 
 def test_mypy_finds_mistakes(tmp_path):
-    pytest.importorskip("mypy")
+    pytest.importorskip("mypy.version")
     lines = """import grid
 FIND, ADD = grid.Handler[str, int](1), grid.Handler[int, grid.Raw](name="add")
 async def use(client: grid.Client, node: grid.Node) -> int:
@@ -72,7 +71,7 @@ async def use(client: grid.Client, node: grid.Node) -> int:
     return sum(client.stream(FIND, "a")) + len(await node.aio.names("a")) + len(node.start_actor("a/b"))
 """.splitlines()
     (tmp_path / "use.py").write_text("\n".join(lines))
-    cache = os.path.join(os.environ["PYTHONPATH"], "mypy")
+    cache = BIN.parent / "tests/python/mypy-cache"
     done = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--cache-dir", cache, "use.py"], cwd=tmp_path,
                           capture_output=True, text=True)
     reported = set(map(int, re.findall(r"^use.py:(\d+): error", done.stdout, re.M)))
