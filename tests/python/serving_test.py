@@ -72,6 +72,7 @@ def test_nested_calls_inherit_the_deadline(member, caller):
             caller.call(TWO, timeout=3600)
         except grid.Error as error:
             ended.set_result(type(error))
+            raise  # the nested call ends first, so this response may still arrive
 
     def reached():
         with pytest.raises(grid.DeadlineExceeded):
