@@ -159,10 +159,10 @@ TEST(ExportMetricsTest, ListsEveryNumber) {
   EXPECT_EQ(ConnectionMetrics().size(), 23u);
   static_assert(sizeof(ManagerStats) ==
                 3 * sizeof(ConnectionStats) + 2 * sizeof(std::map<int, int>) +
-                    21 * sizeof(uint64_t) + sizeof(std::vector<std::string>) +
+                    22 * sizeof(uint64_t) + sizeof(std::vector<std::string>) +
                     2 * sizeof(std::optional<double>) + 3 * sizeof(std::vector<HandlerStats>) +
                     sizeof(decltype(ManagerStats::io_threads)));
-  EXPECT_EQ(ManagerMetrics().size(), 21u);
+  EXPECT_EQ(ManagerMetrics().size(), 22u);
 }
 
 TEST(ExportMetricsTest, EachIoThreadHasASeries) {
