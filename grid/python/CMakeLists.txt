@@ -5,7 +5,7 @@ if(GRID_CONDA_PREFIX OR NOT DEFINED CMAKE_FIND_USE_CMAKE_SYSTEM_PATH)
   find_program(GRID_PYTHON_PROGRAM python3 HINTS ${GRID_CONDA_PREFIX}/bin /usr/bin DOC "Python 3.11 or later")
 endif()
 execute_process(
-  COMMAND "${GRID_PYTHON_PROGRAM}" -c "import sys, sysconfig; assert sys.version_info >= (3, 11)
+  COMMAND "${GRID_PYTHON_PROGRAM}" -E -c "import sys, sysconfig; assert sys.version_info >= (3, 11)
 assert not sysconfig.get_config_var('Py_GIL_DISABLED'); print(sysconfig.get_path('include'), end='')"
   OUTPUT_VARIABLE python_headers ERROR_QUIET
 )
@@ -25,12 +25,15 @@ grid_precompile(grid_python library)
 # Export only the entry, so that other modules with Boost or abseil keep their own.
 set(exports "${CMAKE_CURRENT_SOURCE_DIR}/native/exports.txt")
 target_link_options(grid_python PRIVATE "LINKER:--version-script=${exports},--gc-sections,--as-needed")
+# The interpreter defines Python's functions, so override a --no-undefined among the user's flags.
+target_link_options(grid_python PRIVATE "LINKER:--unresolved-symbols=ignore-all")
 set_target_properties(
   grid_python PROPERTIES OUTPUT_NAME _native PREFIX "" SUFFIX .abi3.so DEFINE_SYMBOL ""
                          LIBRARY_OUTPUT_DIRECTORY "${package}" LINK_DEPENDS "${exports}"
 )
-# An interpreter without a sanitizer can't load a module that has one.
-if(GRID_SANITIZE)
+# Leave the module out where libgrid.so is left out. Static dependencies may not be position-independent, and an
+# interpreter without a sanitizer can't load a module that has one.
+if(NOT TARGET grid_shared)
   set_target_properties(grid_python PROPERTIES EXCLUDE_FROM_ALL ON)
   return()
 endif()
@@ -43,7 +46,9 @@ foreach(file IN LISTS python_files)
 endforeach()
 
 if(GRID_INSTALL)
-  install(TARGETS grid_python LIBRARY DESTINATION lib/python3/dist-packages/grid COMPONENT python3-grid OPTIONAL)
+  # Skip the whole package if only other targets were built.
+  install(CODE "if(NOT EXISTS \"$<TARGET_FILE:grid_python>\")\n  return()\nendif()" COMPONENT python3-grid)
+  install(TARGETS grid_python LIBRARY DESTINATION lib/python3/dist-packages/grid COMPONENT python3-grid)
   install(FILES ${python_files} DESTINATION lib/python3/dist-packages/grid COMPONENT python3-grid)
 endif()
 if(GRID_BUILD_TESTS AND grid_has_programs)

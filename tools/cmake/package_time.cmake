@@ -11,3 +11,11 @@ if(NOT DEFINED ENV{SOURCE_DATE_EPOCH})
     set(ENV{SOURCE_DATE_EPOCH} "${time}")
   endif()
 endif()
+
+# Make no empty package if only other targets than the Python module were built.
+if(CPACK_GRID_PYTHON_FOLDER AND NOT CPACK_COMPONENTS_ALL STREQUAL "python3-grid")
+  file(GLOB_RECURSE python_module "${CPACK_GRID_PYTHON_FOLDER}/*.so")
+  if(NOT python_module)
+    list(REMOVE_ITEM CPACK_COMPONENTS_ALL python3-grid)
+  endif()
+endif()
