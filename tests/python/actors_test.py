@@ -103,6 +103,32 @@ def test_an_actor_handles_one_message_at_a_time_and_keeps_its_state(member):
     until(lambda: not member.names("a/counter"))
 
 
+def test_unusual_members_of_an_actors_class(member):
+    class Settings(dict):
+        __getattr__ = dict.__getitem__
+
+    class Unusual(grid.Actor):
+        settings = Settings()
+
+        @staticmethod
+        @grid.on("echo")
+        def echo(value):
+            return value
+
+        @grid.on("attach")
+        def attach(self, value):
+            return grid.Attached(value, b"data")
+
+    with pytest.raises(ValueError, match="activation"):
+        member.host("a/unusual", Unusual, activation=None)
+    with pytest.raises(TypeError, match="method"):
+        grid.on("echo")(7)
+    member.host("a/unusual", Unusual)
+    assert member.actor("a/unusual/1").call("echo", 1) == 1
+    with pytest.raises(grid.Internal, match="attachment"):
+        member.actor("a/unusual/1").call("attach")
+
+
 def test_only_a_message_without_a_handler_is_rejected(member):
     member.host("a/counter", Counter)
     for message, delivery in ("other", "rejected"), ("refuse", "executed"):

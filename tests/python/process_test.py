@@ -90,6 +90,28 @@ def test_an_exit_or_sigterm_runs_the_stop_hooks(end):
         assert program.result() == (0, "stopped\n")
 
 
+def test_sigterm_ends_a_process_that_was_forked_during_serve():
+    with script("""
+            import multiprocessing, time
+            forks = multiprocessing.get_context("fork")
+
+            class Parent(grid.Actor):
+                def on_start(self):
+                    runs = forks.Event()
+                    child = forks.Process(target=lambda: [runs.set(), *map(time.sleep, [0.01] * 6000)])
+                    child.start()
+                    runs.wait()
+                    child.terminate()
+                    child.join()
+                    print(child.exitcode)
+
+            node = grid.Node(local=sys.argv[1], directory="local")
+            node.host("a/parent", Parent, activation=1)
+            node.serve()""", free_address()) as program:
+        program.await_output("\n")
+        assert program.output().split()[0] == str(-signal.SIGTERM)
+
+
 def catches(pid, number):
     mask = pathlib.Path(f"/proc/{pid}/status").read_text().partition("SigCgt:")[2].split()[0]
     return int(mask, 16) >> (number - 1) & 1

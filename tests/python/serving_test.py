@@ -1,6 +1,7 @@
 """Handlers that are written in Python."""
 import asyncio
 import concurrent.futures
+import enum
 import gc
 import threading
 import weakref
@@ -53,6 +54,36 @@ def test_other_failures_are_logged_and_internal(member, caller, caplog):
         caller.call(TWO)
     with pytest.raises(grid.InvalidArgument, match="can't decode"):
         caller.call(grid.Handler[grid.Raw, Any](1), b"\xc1")
+
+
+@pytest.mark.parametrize("kind", [BaseException, KeyboardInterrupt, SystemExit])
+def test_any_exception_of_a_coroutine_is_a_response_and_keeps_the_loop(member, caller, kind):
+    @member.handle(ONE)
+    async def fail(_):
+        raise kind()
+
+    for _ in range(2):
+        with pytest.raises(grid.Internal, match=kind.__name__):
+            caller.call(ONE)
+
+
+def test_subclasses_serve_as_ids_values_and_errors(member, caller):
+    class Fields(dict):
+        __getattr__ = dict.get
+
+    class Missing(grid.NotFound):
+        def __init__(self, key):
+            self.key = key
+
+    @member.handle(grid.Handler(enum.IntEnum("Id", ["one"]).one))
+    def copy(fields):
+        if not fields:
+            raise Missing("a")
+        return Fields(fields)
+
+    assert caller.call(ONE, Fields(a=1)) == {"a": 1}
+    with pytest.raises(grid.NotFound):
+        caller.call(ONE)
 
 
 def test_the_pool_grows_for_handlers_that_wait_for_each_other(member, caller):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from . import _native
 from ._errors import Unimplemented
 from ._operations import Handle
-from ._values import Form, Handler, Signature, message_type
+from ._values import Handler, Signature, message_type
 from ._workers import Context, Job, workers
 
 if TYPE_CHECKING:
@@ -59,17 +59,26 @@ def on(message: Handler[Any, Any] | str) -> Callable[[Function], Function]:
         raise ValueError("message: expected a name")
 
     def mark(method: Function) -> Function:
-        setattr(method, "_grid_messages", {**getattr(method, "_grid_messages", {}), name: signature})
+        if not hasattr(method, "__dict__"):
+            raise TypeError(f"on: expected a method, not {type(method).__name__}")
+        setattr(method, "_grid_messages", {**_messages_of(method), name: signature})
         return method
 
     return mark
+
+
+def _messages_of(member: object) -> dict[str, Signature]:
+    """Reads `__dict__`, because other attributes of the class may be proxies that compute any attribute."""
+    function = member.__func__ if type(member) in (staticmethod, classmethod) else None  # type: ignore[attr-defined]
+    return {message: signature for one in (function, member)
+            for message, signature in getattr(one, "__dict__", {}).get("_grid_messages", {}).items()}
 
 
 @functools.lru_cache(maxsize=1024)
 def _handlers_of(classes: tuple[type, ...]) -> dict[str, tuple[str, Signature]]:
     """The method's name and the signature of each message. An override handles the messages of its original."""
     return {message: (name, signature) for base in reversed(classes) for name, member in vars(base).items()
-            for message, signature in getattr(member, "_grid_messages", {}).items()}
+            for message, signature in _messages_of(member).items()}
 
 
 class HostedKind:
@@ -78,7 +87,7 @@ class HostedKind:
     def __init__(self, node: "Node", native: Handle, path: str, make: Callable[[], Actor], when: str | int) -> None:
         if not callable(make) or (inspect.isclass(make) and not issubclass(make, Actor)):
             raise TypeError(f"make: expected a subclass of grid.Actor, or a function that returns one, not {make!r}")
-        if isinstance(when, str) and when not in ("on-call", "explicit"):
+        if not isinstance(when, int) and when not in ("on-call", "explicit"):
             raise ValueError(f"activation: expected 'on-call', 'explicit' or a count, not {when!r}")
         self._node, self._make, self._workers = node, make, workers()
         self._actors: dict[int, Actor] = {}
@@ -102,7 +111,7 @@ class HostedKind:
         if signature is None:
             raise Unimplemented(f"{actor.name} has no handler for the message {message!r}")
         run = functools.partial(getattr(actor, name), signature.request.decode(body))
-        self._submit(context, actor, f"the message {message!r}", run, signature.response)
+        self._submit(context, actor, f"the message {message!r}", run, signature.response.encode_for_actor)
 
     def on_timer(self, context: Context, number: int, timer: int) -> None:
         self._submit(context, self._actors[number], "a timer", self._actors[number]._grid_timers[timer])
@@ -114,7 +123,7 @@ class HostedKind:
         self._actors.pop(number, None)
 
     def _submit(self, context: Context, actor: Actor, event: str, function: Callable[[], Any],
-                response: Form | None = None) -> None:
+                encode: Callable[[Any], Any] | None = None) -> None:
         actor._grid_job = context._job
-        job = Job(context, f"{event} of {actor.name}", function, response, self._node._loop)
+        job = Job(context, f"{event} of {actor.name}", function, encode, self._node._loop)
         self._workers.submit(job, inspect.iscoroutinefunction(function))

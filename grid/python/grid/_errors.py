@@ -12,6 +12,10 @@ Delivery = Literal["not-sent", "rejected", "maybe-executed", "executed"]
 class Error(Exception):
     """A failed operation. `delivery` says how far it got, and `details` has the handler's payloads by type URL."""
 
+    # For subclasses with a constructor of their own.
+    delivery: Delivery = "executed"
+    details: Mapping[str, bytes] = {}
+
     def __init__(self, message: str = "", delivery: Delivery = "executed",
                  details: Mapping[str, bytes] | None = None) -> None:
         super().__init__(message)

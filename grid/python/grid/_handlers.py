@@ -40,7 +40,8 @@ class ServedHandler:
 
     def on_request(self, context: Context, body: Any) -> None:
         run = functools.partial(self._function, self._signature.request.decode(body))
-        self._workers.submit(Job(context, self._name, run, self._signature.response, self._node._loop), self._is_async)
+        job = Job(context, self._name, run, self._signature.response.encode, self._node._loop)
+        self._workers.submit(job, self._is_async)
 
     def on_stream(self, context: Context, body: Any, native: Handle) -> None:
         _, request, response, input = self._signature

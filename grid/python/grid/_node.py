@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import functools
 import math
+import os
 import signal
 import time
 from collections.abc import Callable, Mapping
@@ -125,14 +126,20 @@ class Node(Endpoint):
     def serve(self) -> None:
         """Starts the node, and closes it at SIGINT or SIGTERM. For the main thread."""
         former = {stop: signal.signal(stop, signal.default_int_handler) for stop in (signal.SIGINT, signal.SIGTERM)}
+
+        def restore() -> None:
+            while former:
+                number, handler = former.popitem()
+                signal.signal(number, signal.SIG_DFL if handler is None else handler)
+
+        os.register_at_fork(after_in_child=restore)  # so that terminate() still ends a pool's worker
         try:
             with contextlib.suppress(KeyboardInterrupt):
                 block(self._start())
                 while self._backend is not None:
                     time.sleep(0.1)
         finally:
-            for number, handler in former.items():
-                signal.signal(number, signal.SIG_DFL if handler is None else handler)
+            restore()
             self.close()
 
     def __enter__(self) -> "Node":

@@ -34,6 +34,11 @@ class Form:
     def encode(self, value: Any) -> Any:
         return (self._pack(value.value), value.data) if type(value) is Attached else self._pack(value)
 
+    def encode_for_actor(self, value: Any) -> Any:
+        if type(value) is Attached:
+            raise TypeError("the response of an actor can't have an attachment")
+        return self._pack(value)
+
     def decode(self, body: Any) -> Any:
         payload, data = body if type(body) is tuple else (body, b"")
         try:
@@ -50,7 +55,8 @@ class Form:
     def _pack(self, value: Any) -> Any:
         if self._raw and (value is None or isinstance(value, (bytes, bytearray, memoryview))):
             return value
-        if hasattr(value, "SerializeToString") and isinstance(value, self._protobuf or object):
+        if (not isinstance(value, dict) and hasattr(value, "SerializeToString")  # some dicts have every attribute
+                and isinstance(value, self._protobuf or object)):
             return value.SerializeToString()
         if not self.shape:
             raise TypeError(f"the payload must be {(self._protobuf or bytes).__name__}, not {type(value).__name__}")
@@ -79,11 +85,11 @@ class Handler(Generic[Request, Response]):
     """
 
     def __init__(self, id: int = 0, name: str = "", *, input: object = None) -> None:
-        if type(id) is not int or not isinstance(name, str):
+        if not isinstance(id, int) or isinstance(id, bool) or not isinstance(name, str):
             raise TypeError(f"Handler takes an int as id and a str as name, not {id!r} and {name!r}")
         if not 0 <= id <= 65535 or not (id or name):
             raise ValueError(f"Handler needs an id from 1 to 65535, or a name, not {id}")
-        self.id, self.name, self._input = id, name, input
+        self.id, self.name, self._input = int(id), name, input
 
     def __repr__(self) -> str:
         return f"grid.Handler({self.id}, {self.name!r})"

@@ -18,7 +18,6 @@ from . import _native
 from ._endpoint import logger
 from ._errors import CLASSES, Cancelled, Error, FailedPrecondition, Internal, Unknown
 from ._operations import Handle, Operation, wait
-from ._values import Form
 
 # Further jobs wait. The library's limits bound them: one for each actor, and a number for each handler.
 _MAX_THREADS = 1024
@@ -61,17 +60,17 @@ def deadline_of(timeout: float | None) -> float:
 
 
 class Job:
-    """One run of a handler. `response` encodes the result of `function`; without it, the result is dropped."""
+    """One run of a handler. `encode` gets the result of `function`; without it, the result is dropped."""
 
-    def __init__(self, context: Context, name: str, function: Callable[[], Any], response: Form | None,
+    def __init__(self, context: Context, name: str, function: Callable[[], Any], encode: Callable[[Any], Any] | None,
                  loop: asyncio.AbstractEventLoop) -> None:
-        self._context, self._name, self._function, self._response, self._loop = context, name, function, response, loop
+        self._context, self._name, self._function, self._encode, self._loop = context, name, function, encode, loop
 
     def run(self) -> None:
         _current.set(self._context)
         try:
             result = self._function()
-            if hasattr(result, "__await__"):
+            if not isinstance(result, dict) and hasattr(result, "__await__"):  # some dicts have every attribute
                 self._loop.call_soon_threadsafe(lambda: _tasks.add(self._loop.create_task(self._await(result))))
             else:
                 self._answer(result)
@@ -85,8 +84,12 @@ class Job:
             self._answer(await result)
         except asyncio.CancelledError:
             self._fail(Cancelled("the handler's task was cancelled"))
-        except (Exception, SystemExit) as error:
+        except GeneratorExit:  # the interpreter ends
+            raise
+        except BaseException as error:
             self._fail(error)
+            if isinstance(error, KeyboardInterrupt) and threading.current_thread() is threading.main_thread():
+                raise  # Ctrl-C must end the program's loop
         finally:
             watcher.cancel()
             _tasks.discard(task)
@@ -97,7 +100,7 @@ class Job:
 
     def _answer(self, result: object) -> None:
         self._context._deadline = math.inf  # for the tasks that outlive the handler
-        _native.answer(self._context._job, None if self._response is None else self._response.encode(result))
+        _native.answer(self._context._job, None if self._encode is None else self._encode(result))
 
     def _fail(self, error: BaseException) -> None:
         try:
