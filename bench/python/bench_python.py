@@ -100,6 +100,9 @@ class Grpcio:
         server.stop(0)
 
 
+LIBRARIES: dict[str, Callable[[str], Library]] = {"grid": Grid, "grpcio": Grpcio}
+
+
 class Meter:
     """Counts the responses after the warm-up, and the CPU time of all threads of this process."""
 
@@ -172,7 +175,7 @@ def parse_options() -> argparse.Namespace:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("role", choices=["run", "serve"])
     parser.add_argument("address")
-    parser.add_argument("--library", choices=["grid", "grpcio"], default="grid")
+    parser.add_argument("--library", choices=LIBRARIES, default="grid")
     parser.add_argument("--mode", choices=["echo", "oneway"], default="echo")
     parser.add_argument("--caller", choices=["blocking", "coroutine"], default="blocking")
     parser.add_argument("--inflight", type=int, default=1, help="calls of coroutines")
@@ -192,7 +195,7 @@ def main() -> None:
 
     if options.role == "serve":
         signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
-    library: Library = Grid(options.address) if options.library == "grid" else Grpcio(options.address)
+    library = LIBRARIES[options.library](options.address)
     if options.role == "serve":
         library.serve(wait_for_stop)
         return
