@@ -67,7 +67,8 @@ void QuorumUpload::Open(const std::vector<ChosenPeer>& peers, const QuorumReques
         refusal.ok() ? call.OpenStream(*target.peer, initial, options) : refusal;
     if (opened.ok()) {
       target.stream = StreamEnd::Take(*std::move(opened));
-      if (Overflows(i)) rules_.Defer(i);
+      // Write only once the stream may go on, because a replica still reads a cancelled stream.
+      if (context().trailing.Overflows(target.name)) rules_.Defer(i);
       continue;
     }
     target.stream =
@@ -202,7 +203,7 @@ void QuorumUpload::Leave(Lock lock, bool in_event) {
   if (finisher_ && rules_.reached()) OnReached(in_event);
   bool defers = false;
   for (size_t i = 0; i < targets_.size(); ++i) {
-    if (rules_.IsDeferred(i) && !Overflows(i)) rules_.Resume(i);
+    if (rules_.IsDeferred(i) && !context().trailing.Overflows(targets_[i].name)) rules_.Resume(i);
     TakeStep(i);
     defers |= rules_.IsDeferred(i);
   }
@@ -240,12 +241,6 @@ void QuorumUpload::Append() {
   for (size_t i = 0; i < targets_.size(); ++i) {
     if (rules_.IsLive(i)) targets_[i].backlog.PushBack(Share(message(i), *context().pool));
   }
-}
-
-// Such a target is deferred until the quorum decides whether its stream may go on. A replica still reads
-// the messages of a cancelled stream, and that work would keep it from completing the others.
-bool QuorumUpload::Overflows(size_t index) const {
-  return context().trailing.Overflows(targets_[index].name, context().clock->Now());
 }
 
 void QuorumUpload::TakeStep(size_t index) {

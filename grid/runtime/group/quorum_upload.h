@@ -90,7 +90,6 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
   void EndWait(ReadyCompletion ready, bool in_event);
   void CountBacklogs();
   void Append();
-  bool Overflows(size_t index) const;
   void TakeStep(size_t index);
   void Drop(size_t index, const absl::Status& cause);
   void DropAll(const absl::Status& cause);

@@ -20,14 +20,16 @@ uint64_t TrailingStreams::Add(const std::string& route, const Stream& stream, Ca
   // Their initial windows take a quarter of the peer's default max_window_bytes.
   constexpr size_t kMostStreamsIfHung = 256;
   std::lock_guard lock(mutex_);
-  Route& of = routes_.try_emplace(route, Route{now}).first->second;
+  Route& of = routes_[route];
+  if (of.streams.empty()) of = {.progress = now, .slow_until = of.slow_until};
   of.streams.emplace(++added_, Trailing{stream, std::move(cancel)});
   of.bytes += stream.bytes;
-  const bool hung = now - of.progress >= kRouteHungAfter;
-  const size_t most_bytes = limits_.max_buffered_bytes / (hung ? 16 : 4);
+  const bool narrow = now - of.progress >= kRouteHungAfter;
+  const size_t most_bytes = limits_.max_buffered_bytes / (narrow ? 16 : 4);
   const size_t most_streams =
-      std::min<size_t>(limits_.max_inflight / 4, hung ? kMostStreamsIfHung : SIZE_MAX);
+      std::min<size_t>(limits_.max_inflight / 4, narrow ? kMostStreamsIfHung : SIZE_MAX);
   while (of.streams.size() > 2 && (of.bytes > most_bytes || of.streams.size() > most_streams)) {
+    if (now < of.slow_until && !of.streams.contains(added_)) break;
     Trailing victim = std::move(of.streams.extract(ChooseVictim(of, now)).mapped());
     Deduct(of.bytes, victim.bytes);
     due.push_back(std::move(victim.cancel));
@@ -49,7 +51,7 @@ TrailingStreams::Streams::iterator TrailingStreams::ChooseVictim(Route& route,
   // Admit a new stream now and then, because only its success can show that the others are stuck.
   const auto previous = std::prev(newest);
   const bool probes = newest->first == added_ && now - previous->second.since >= kRouteHungAfter;
-  return probes ? previous : newest;
+  return probes && now >= route.slow_until ? previous : newest;
 }
 
 void TrailingStreams::OnEnded(const std::string& route, uint64_t number, bool succeeded,
@@ -62,15 +64,24 @@ void TrailingStreams::OnEnded(const std::string& route, uint64_t number, bool su
   if (const auto ended = of.streams.extract(number)) {
     const Stream& stream = ended.mapped();
     Deduct(of.bytes, stream.bytes);
-    if (succeeded) of.last_success = stream;
+    if (succeeded) {
+      of.last_success = stream;
+      // The wide bound holds four times the narrow one's bytes, so streams may take that much longer.
+      of.slow_until = std::max(of.slow_until, now + 4 * (now - stream.since));
+    }
   }
-  if (of.streams.empty()) routes_.erase(found);
+  if (!of.streams.empty()) return;
+  of.overflows_until = {};
+  // Keep a slow route, because it may be empty for a moment between two bursts.
+  std::erase_if(routes_, [now](const auto& entry) {
+    return entry.second.streams.empty() && now >= entry.second.slow_until;
+  });
 }
 
-bool TrailingStreams::Overflows(const std::string& route, TimePoint now) {
+bool TrailingStreams::Overflows(const std::string& route) {
   std::lock_guard lock(mutex_);
   const auto found = routes_.find(route);
-  return found != routes_.end() && now < found->second.overflows_until;
+  return found != routes_.end() && found->second.progress < found->second.overflows_until;
 }
 
 }  // namespace grid::internal

@@ -3,7 +3,8 @@
 // to cancel. As a rule it cancels the newest, because a slow replica has nearly finished the oldest.
 //
 // A healthy replica may be the last one in a burst of uploads. So the bounds are wide at first, and
-// narrow while a route completes none of its streams. Thread-safe.
+// narrow while a route completes none of its streams. A slow replica works on all its streams at once,
+// and completes them in bursts. So a route that has proved slow keeps the streams it has. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_LINK_TRAILING_STREAMS_H_
 #define GRID_GRID_RUNTIME_LINK_TRAILING_STREAMS_H_
 
@@ -41,8 +42,8 @@ class TrailingStreams {
                std::vector<Cancel>& due);
   // For each stream of an upload. `number` is 0 if it was not added.
   void OnEnded(const std::string& route, uint64_t number, bool succeeded, TimePoint now);
-  // Whether the route has lost a stream to its bounds a moment ago, and still has others.
-  bool Overflows(const std::string& route, TimePoint now);
+  // Whether the route has lost a stream to its bounds, until it is empty or has a success 2 s later.
+  bool Overflows(const std::string& route);
 
  private:
   struct Trailing : Stream {
@@ -54,7 +55,7 @@ class TrailingStreams {
     size_t bytes = 0;
     Streams streams = {};
     std::optional<Stream> last_success = {};
-    TimePoint overflows_until = {};
+    TimePoint overflows_until = {}, slow_until = {};
   };
 
   Streams::iterator ChooseVictim(Route& route, TimePoint now) const

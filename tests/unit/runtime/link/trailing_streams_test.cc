@@ -50,6 +50,34 @@ TEST_F(TrailingStreamsTest, HungRouteKeepsTheOldestAndAProbe) {
   EXPECT_THAT(cancelled_, ElementsAre(4, 3, 2, 6));
 }
 
+TEST_F(TrailingStreamsTest, SlowRouteRefusesNewStreams_AndKeepsTheOthersForFourTimesAsLong) {
+  Add(4);
+  now_ += 3s;
+  Succeed(1);
+  Add(1, /*upload_size=*/99);
+  now_ += 1s;
+  Add(1);
+  EXPECT_THAT(cancelled_, ElementsAre(6));
+  Succeed(5);  // a quick success does not shorten the time
+  now_ += 10s;
+  Add(1);
+  EXPECT_THAT(cancelled_, ElementsAre(6, 7));
+  now_ += 1s;
+  Add(1);
+  EXPECT_THAT(cancelled_, ElementsAre(6, 7, 4, 3));
+}
+
+TEST_F(TrailingStreamsTest, SlowRouteStaysSlowBetweenTwoBursts) {
+  Add(1);
+  now_ += 3s;
+  Succeed(1);
+  now_ += 3s;
+  Add(4);
+  now_ += 2s;
+  Add(1);
+  EXPECT_THAT(cancelled_, ElementsAre(6));
+}
+
 TEST_F(TrailingStreamsTest, OvertakenStreamsYield_UnlessTheyAreLarger) {
   Add(3);
   now_ += 2s;
@@ -63,15 +91,21 @@ TEST_F(TrailingStreamsTest, OvertakenStreamsYield_UnlessTheyAreLarger) {
   EXPECT_THAT(cancelled_, ElementsAre(6, 2, 3));
 }
 
-TEST_F(TrailingStreamsTest, OverflowEndsAfterTwoSeconds_OrWithTheLastStream) {
+TEST_F(TrailingStreamsTest, OverflowEndsWithASuccessAfterTwoSeconds_OrWithTheLastStream) {
   Add(4);
-  EXPECT_FALSE(trailing_.Overflows("a", now_));
+  EXPECT_FALSE(trailing_.Overflows("a"));
   Add(1);
-  EXPECT_TRUE(trailing_.Overflows("a", now_ + 1s));
-  EXPECT_FALSE(trailing_.Overflows("a", now_ + 2s));
-  EXPECT_FALSE(trailing_.Overflows("b", now_));
-  for (uint64_t number = 1; number <= 4; ++number) Succeed(number);
-  EXPECT_FALSE(trailing_.Overflows("a", now_));
+  EXPECT_FALSE(trailing_.Overflows("b"));
+  now_ += 1s;
+  Succeed(1);
+  now_ += 1s;
+  EXPECT_TRUE(trailing_.Overflows("a"));
+  Succeed(2);
+  EXPECT_FALSE(trailing_.Overflows("a"));
+  Add(3);
+  EXPECT_TRUE(trailing_.Overflows("a"));
+  for (const uint64_t number : {3, 4, 6, 7}) Succeed(number);
+  EXPECT_FALSE(trailing_.Overflows("a"));
 }
 
 }  // namespace grid::internal::trailing_streams_test
