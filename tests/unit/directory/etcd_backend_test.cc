@@ -116,12 +116,11 @@ class EtcdBackendTest : public ::testing::Test {
     return {200, absl::StrCat(R"({"kvs":[{"create_revision":)", created, R"(,"mod_revision":)",
                               changed, "}]}")};
   }
-  // A renewal succeeds, finds no successor, and reads the member's key.
-  void RenewAndFind(const Said& member_key) {
+  // A renewal succeeds, and reads one key. A second one at once would need another connection.
+  void RenewAndFind(const Said& key) {
     Renew(1);
     Answer({200, R"({"result":{"TTL":"6"}})"});
-    AnswerFirst({200, "{}"});
-    Answer(member_key);
+    Answer(key);
     EXPECT_TRUE(status_.ok()) << status_;
   }
   // Request 1 of incarnation 1 has registered r/k/a at revision 5.
@@ -176,7 +175,7 @@ TEST_F(EtcdBackendTest, ARefusedWriteCountsUntilItsRetrySucceeds_AndADeniedKeyFo
   const auto renew_and_retry = [&](const Said& retry) {
     backend_->Renew({.member = "http://a:1", .incarnation = 1}, seconds(1), [](const auto&) {});
     Answer({200, R"({"result":{"TTL":"6"}})"});
-    AnswerFirst(MemberKeyAt());
+    if (http_->waiting.size() > 1) AnswerFirst(MemberKeyAt());
     Answer(retry);
     testing::RunFor(io_, *clock_, seconds(40));
     return refused();
@@ -322,8 +321,7 @@ TEST_F(EtcdBackendTest, ASessionContinuesIfItsSuccessorHasGone) {
   OpenSession(1);
   Renew(1);
   Answer(renewed);
-  AnswerFirst({200, RangeWith(R"({"incarnation":2})")});
-  Answer(MemberKeyAt());
+  Answer({200, RangeWith(R"({"incarnation":2})")});
   Renew(1);
   EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64("p/!successor/http://a:1")));
   Answer({200, "{}"});
@@ -337,6 +335,7 @@ TEST_F(EtcdBackendTest, ASessionEndsWithItsMemberKey_AndItsLeaseIsLeftToExpire) 
     OpenSession(1);
     for (const Said& found : {MemberKeyAt(), MemberKeyAt(3, 4), kAway, lost}) {
       clock_->Advance(seconds(6));
+      RenewAndFind({200, "{}"});  // no successor
       RenewAndFind(found);
     }
     Renew(1);
@@ -350,6 +349,7 @@ TEST_F(EtcdBackendTest, ASessionEndsWithItsMemberKey_AndItsLeaseIsLeftToExpire) 
 // A new lease for the same incarnation would keep tokens valid whose keys expire with the old lease.
 TEST_F(EtcdBackendTest, ARegistrationThatMissesTheMemberKeyEndsTheSession) {
   OpenSession(1);
+  RenewAndFind({200, "{}"});  // no successor
   RenewAndFind(MemberKeyAt());
   Register(1);
   Answer({200, InTransaction("{}")});

@@ -184,11 +184,14 @@ void EtcdBackend::KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> don
                     return ExplainEnd(std::move(call), lease, left, std::move(done));
                   }
                   // Once in a lease, and for the next renewal, so that none depends on a second request.
-                  if (gateway_->Now() >= look_at_) {
+                  // Read one key at a time, because a second connection would need DNS.
+                  if (std::exchange(member_.check_due, false)) {
+                    CheckMemberKey(call.member, left);
+                  } else if (gateway_->Now() >= look_at_) {
                     look_at_ = gateway_->Now() + std::chrono::seconds(ttl_s_);
+                    member_.check_due = true;
                     if (call.process.id != 0)
                       LookForSuccessor(call.member, left, [](const absl::Status&) {});
-                    CheckMemberKey(call.member, left);
                   }
                   gateway_->RetryRefusedWrite(MemberKey(prefix_, call.member), attempt_,
                                               std::chrono::seconds(ttl_s_));
@@ -358,7 +361,7 @@ absl::StatusOr<Entry> EtcdBackend::Refused(const RegisterCall& call, bool mine,
   if (holder.has_value()) return AlreadyHeldError(*holder);
   if (mine && !member_there) {
     // Let the next renewal end the session, because its lease and its other keys may still exist.
-    look_at_ = TimePoint::min();
+    member_.check_due = true;
     return absl::AbortedError("etcd has no key of this member");
   }
   // Gone between the two, not to be had before the tokens of those who held names have ended, or

@@ -101,13 +101,14 @@ class EtcdBackend final : public DirectoryBackend {
     std::string value;
     uint64_t created = 0, changed = 0;  // revisions
     bool lost = false;                  // etcd lacks it, or has another version
+    bool check_due = false;             // the next renewal reads it
   } member_;
   std::set<uint64_t> registering_;  // requests whose transaction is under way
   // The revision that a registration without an answer has compared. As long as the member's key has
   // it, that registration may still be carried out.
   std::optional<uint64_t> unanswered_;
   uint64_t successor_ = 0;                // the incarnation in SuccessorKey, as last read
-  TimePoint look_at_ = TimePoint::min();  // when to read that key and the member's again
+  TimePoint look_at_ = TimePoint::min();  // when to read that key again, then the member's
   uint64_t earlier_ = 0;                  // LeaseGrant::earlier
   // As last read. Registrations compare the revision of its key.
   struct {
