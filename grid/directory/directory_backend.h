@@ -190,7 +190,7 @@ class DirectoryBackend {
   // Whether a member keeps the table. A watch then takes no connection, and a list may have any size.
   virtual bool IsHosted() const { return false; }
   // As Resolve, but a long list may go on arriving beyond `limit`, until `until`. `is_late`: the
-  // lookup's earlier attempts have already taken the time of a whole one.
+  // lookup's earlier attempts have already taken the time of two whole ones.
   virtual void ResolveLongList(Selector selector, Duration limit, TimePoint /*until*/,
                                bool /*is_late*/, Done<std::vector<Entry>> done) {
     Resolve(std::move(selector), limit, std::move(done));

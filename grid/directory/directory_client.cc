@@ -72,8 +72,10 @@ class DirectoryClient final : public Directory {
         [selector = std::move(selector), began, until](DirectoryCore& core, Duration limit,
                                                        auto done) {
           if (absl::Status status = selector.Check(); !status.ok()) return done(std::move(status));
+          // One timeout may be that of a hung server, and pages would cost more round trips.
+          const bool is_late = core.Now() - began >= 2 * core.options().attempt;
           core.backend().ResolveLongList(
-              selector, limit, until, core.Now() - began >= core.options().attempt,
+              selector, limit, until, is_late,
               [&core, selector, done = std::move(done)](auto found) mutable {
                 done(core.Resolved(selector, std::move(found)));
               });

@@ -40,11 +40,12 @@ class SlowEtcd final : public HttpClient {
     }
     const bool refused = request.contains("revision") && std::exchange(compacts, false);
     std::string body = refused ? R"({"error":"compacted","code":11})" : Page(request);
-    const Duration takes = latency + milliseconds(body.size() / bytes_per_ms);
+    const Duration wait = std::exchange(hangs, false) ? seconds(100) : latency;
+    const Duration takes = wait + milliseconds(body.size() / bytes_per_ms);
     timeouts += takes > post.limit;
     alarms_->After(
         std::min(takes, post.limit),
-        [late = takes > post.limit, begun = latency < post.limit && streams, refused,
+        [late = takes > post.limit, begun = wait < post.limit && streams, refused,
          body = std::move(body), on_part = std::move(on_part), done = std::move(done)]() mutable {
           if (late && begun) on_part(body.substr(0, 1));
           if (late) return done(absl::DeadlineExceededError("no response in time"));
@@ -59,6 +60,7 @@ class SlowEtcd final : public HttpClient {
   size_t bytes_per_ms = 50;
   Duration latency = {};
   bool compacts = false;  // the revision of the next list
+  bool hangs = false;     // at the next request
   bool streams = true;    // a response that is too late has begun to arrive
   size_t timeouts = 0;
   uint64_t listed_at = 0, watched_from = 0;  // the revisions of the last list of patterns
@@ -204,11 +206,19 @@ TEST_F(PatternListTest, LookupReadsALongListInPages_AlsoIfItIsCached) {
     EXPECT_EQ(found.entries.size(), kPatterns);
     EXPECT_FALSE(found.stale);
   }
-  EXPECT_EQ(etcd_->timeouts, 2u) << "only the whole lists";
+  EXPECT_EQ(etcd_->timeouts, 3u) << "only the whole lists";
   etcd_->bytes_per_ms = 100'000;
   etcd_->latency = seconds(1);
   EXPECT_TRUE(Lookup(seconds(60)).ok());
   EXPECT_LT(took_, seconds(2)) << "one round trip";
+}
+
+TEST_F(PatternListTest, LookupAsksForTheWholeListAgainAfterOneHungRequest) {
+  UseEtcd();
+  etcd_->bytes_per_ms = 100'000;
+  etcd_->latency = seconds(1);
+  etcd_->hangs = true;
+  EXPECT_EQ(Lookup(seconds(4)).value().entries.size(), kPatterns);
 }
 
 TEST_F(PatternListTest, LookupUsesItsCacheIfPagesTakeTooLong_AndAfterOneSilentAttempt) {
