@@ -102,8 +102,8 @@ class NodeParts {
                          std::shared_ptr<const ProcessId> process);
   bool VoteCounts() const;
   absl::Status ReadyAsMember() const;
-  // As DirectoryReport::etcd_problem: a failing lease, a refused write, or else SharedPrefixProblem.
   void RunPeriodicChecks();
+  // As DirectoryReport::etcd_problem: a failing lease, a refused write, or else SharedPrefixProblem.
   // Each has its ErrorKind. A refused write may be that of another node or store in this process.
   absl::Status EtcdProblem() const;
   // Names a member that etcd lists, but that refuses us as one of another cluster.
