@@ -23,17 +23,18 @@ class ThrowingSubscriberTest : public ::testing::Test {
     co_await fleet_.simulation.cluster().Sleep(milliseconds(1));
     Handle(line);
   }
-  void Subscribe(ActorFactory factory) {
+  void Subscribe(ActorFactory factory, const char* filter = "room/1") {
     internal::SystemCore::Of(host()).StartSubscriber(
-        "room/1", std::move(factory), /*spends_credit=*/false,
+        filter, std::move(factory), /*spends_credit=*/false,
         Completion<absl::StatusOr<ActorHandle>>(
             [](const absl::StatusOr<ActorHandle>& started) { EXPECT_TRUE(started.ok()); }));
     fleet_.simulation.RunFor(seconds(2));
   }
   // Returns how many of a burst of 100 lines have failed with kInternal.
-  int PublishBurst() {
+  int PublishBurst() { return PublishBurst(fleet_.simulation.actors(kClient).Topic("room/1")); }
+  int PublishBurst(const Publisher& publisher) {
     const size_t first = fleet_.lines.size();
-    for (int i = 0; i < 100; ++i) fleet_.Publish("room/1");
+    for (int i = 0; i < 100; ++i) fleet_.PublishBy(publisher, "room/1");
     fleet_.Finish();
     return static_cast<int>(
         std::count_if(fleet_.lines.begin() + static_cast<ptrdiff_t>(first), fleet_.lines.end(),
@@ -49,6 +50,10 @@ class ThrowingSubscriberTest : public ::testing::Test {
     EXPECT_EQ(PublishBurst(), 10) << "in the next restart_window";
     EXPECT_EQ(handled_, 100);
   }
+  Publisher ToGroups() {
+    return Publisher(fleet_.simulation.actors(kClient).To(Selector::Under(*Path::Parse("room/1")),
+                                                          Routing::OnePerNextSegment()));
+  }
   ActorSystem& host() { return fleet_.simulation.actors(kHost); }
 
   int handled_ = 0;
@@ -63,6 +68,19 @@ TEST_F(ThrowingSubscriberTest, FunctionSkipsMessagesBeyondTheRestartLimit) {
 TEST_F(ThrowingSubscriberTest, CoroutineSkipsMessagesBeyondTheRestartLimit) {
   Subscribe(Hears(kLine, [this](const std::string& line) { return HandleLater(line); }));
   ExpectToOutliveItsExceptions();
+}
+
+TEST_F(ThrowingSubscriberTest, EachFailedJobOfAConsumerGroupIsReported) {
+  Subscribe(Hears(kLine, [this](const std::string& line) { Handle(line); }), "room/1/workers");
+  EXPECT_EQ(PublishBurst(ToGroups()), 50);
+  EXPECT_EQ(handled_, 50);
+  EXPECT_EQ(host().Stats().restarts, 10u);
+}
+
+TEST_F(ThrowingSubscriberTest, PatternSkipsItsCopiesOfJobs) {
+  Subscribe(Hears(kLine, [this](const std::string& line) { Handle(line); }), "room/*");
+  EXPECT_EQ(PublishBurst(ToGroups()), 10);
+  EXPECT_EQ(handled_, 50);
 }
 
 TEST_F(ThrowingSubscriberTest, ActorThatTheProgramStartsKeepsItsRestartLimit) {
