@@ -68,7 +68,7 @@ void QuorumUpload::Open(const std::vector<ChosenPeer>& peers, const QuorumReques
     if (opened.ok()) {
       target.stream = StreamEnd::Take(*std::move(opened));
       // Write only once the stream may go on, because a replica still reads a cancelled stream.
-      if (context().trailing.Overflows(target.name)) rules_.Defer(i);
+      if (context().trailing.Overflows(target.name, context().clock->Now())) rules_.Defer(i);
       continue;
     }
     target.stream =
@@ -203,7 +203,9 @@ void QuorumUpload::Leave(Lock lock, bool in_event) {
   if (finisher_ && rules_.reached()) OnReached(in_event);
   bool defers = false;
   for (size_t i = 0; i < targets_.size(); ++i) {
-    if (rules_.IsDeferred(i) && !context().trailing.Overflows(targets_[i].name)) rules_.Resume(i);
+    if (rules_.IsDeferred(i) &&
+        !context().trailing.Overflows(targets_[i].name, context().clock->Now()))
+      rules_.Resume(i);
     TakeStep(i);
     defers |= rules_.IsDeferred(i);
   }

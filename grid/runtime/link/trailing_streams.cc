@@ -29,11 +29,12 @@ uint64_t TrailingStreams::Add(const std::string& route, const Stream& stream, Ca
   const size_t most_streams =
       std::min<size_t>(limits_.max_inflight / 4, narrow ? kMostStreamsIfHung : SIZE_MAX);
   while (of.streams.size() > 2 && (of.bytes > most_bytes || of.streams.size() > most_streams)) {
-    if (now < of.slow_until && !of.streams.contains(added_)) break;
     Trailing victim = std::move(of.streams.extract(ChooseVictim(of, now)).mapped());
     Deduct(of.bytes, victim.bytes);
     due.push_back(std::move(victim.cancel));
     of.overflows_until = now + kRouteHungAfter;
+    // Take only one stream from a slow route, because the others may be nearly done.
+    if (now < of.slow_until && of.bytes <= limits_.max_buffered_bytes / 4) break;
   }
   return added_;
 }
@@ -51,7 +52,7 @@ TrailingStreams::Streams::iterator TrailingStreams::ChooseVictim(Route& route,
   // Admit a new stream now and then, because only its success can show that the others are stuck.
   const auto previous = std::prev(newest);
   const bool probes = newest->first == added_ && now - previous->second.since >= kRouteHungAfter;
-  return probes && now >= route.slow_until ? previous : newest;
+  return probes ? previous : newest;
 }
 
 void TrailingStreams::OnEnded(const std::string& route, uint64_t number, bool succeeded,
@@ -78,10 +79,11 @@ void TrailingStreams::OnEnded(const std::string& route, uint64_t number, bool su
   });
 }
 
-bool TrailingStreams::Overflows(const std::string& route) {
+bool TrailingStreams::Overflows(const std::string& route, TimePoint now) {
   std::lock_guard lock(mutex_);
   const auto found = routes_.find(route);
-  return found != routes_.end() && found->second.progress < found->second.overflows_until;
+  return found != routes_.end() &&
+         now < std::min(found->second.overflows_until, found->second.slow_until);
 }
 
 }  // namespace grid::internal

@@ -4,7 +4,7 @@
 //
 // A healthy replica may be the last one in a burst of uploads. So the bounds are wide at first, and
 // narrow while a route completes none of its streams. A slow replica works on all its streams at once,
-// and completes them in bursts. So a route that has proved slow keeps the streams it has. Thread-safe.
+// and completes them in bursts. So a route that has proved slow keeps its number of streams. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_LINK_TRAILING_STREAMS_H_
 #define GRID_GRID_RUNTIME_LINK_TRAILING_STREAMS_H_
 
@@ -42,8 +42,9 @@ class TrailingStreams {
                std::vector<Cancel>& due);
   // For each stream of an upload. `number` is 0 if it was not added.
   void OnEnded(const std::string& route, uint64_t number, bool succeeded, TimePoint now);
-  // Whether the route has lost a stream to its bounds, until it is empty or has a success 2 s later.
-  bool Overflows(const std::string& route);
+  // Whether the route has proved slow, and has lost a stream to its bounds in the last 2 s. A route
+  // that only pauses or hangs does not count, because sparing it work would gain nothing.
+  bool Overflows(const std::string& route, TimePoint now);
 
  private:
   struct Trailing : Stream {

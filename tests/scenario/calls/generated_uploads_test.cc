@@ -337,7 +337,10 @@ class SustainedRun {
 
   void CheckShare() {
     ASSERT_TRUE(cluster_->RunUntil([&] { return group_->Stats().dropped > 0; }, 10min));
-    RunUntilBegun(begun_ + 2 * trailing_);
+    // Until its next success the replica could as well be hung, so it gets data that it wastes. Let
+    // it work that off before the count.
+    const size_t settled = disks_[2].files.size() + 2 * trailing_;
+    ASSERT_TRUE(cluster_->RunUntil([&] { return disks_[2].files.size() > settled; }, 1h));
     const size_t before = disks_[2].files.size();
     const size_t possible = 4 * trailing_;
     cluster_->RunFor(disks_[2].per_chunk * chunks_ * possible);

@@ -283,12 +283,27 @@ TEST_F(QuorumStreamTest, OverflowingReplicaGetsNoDataToWaste_ButStandsInForAHung
   const auto put = [&](const std::string& name) {
     return Put(group_->OpenQuorum(upload_, name).value(), kFits);
   };
+  ASSERT_EQ(put("first"), absl::OkStatus());
+  ASSERT_TRUE(cluster().RunUntil([&] { return OpenStreams() == 0; }, seconds(60)));
   for (int i = 0; i < 6; ++i) ASSERT_EQ(put(std::to_string(i)), absl::OkStatus());
   EXPECT_EQ(group_->Stats().dropped, 2u);
   disks_[1].fault = Fault::kHangs;
   EXPECT_EQ(put("last"), absl::OkStatus());
-  EXPECT_EQ(disks_[2].files.size(), 4 + 1u);
+  EXPECT_EQ(disks_[2].files.size(), 1 + 4 + 1u);
   EXPECT_FALSE(disks_[2].read.contains("5"));
+  disks_[1].fault = Fault::kNone;
+}
+
+TEST_F(QuorumStreamTest, ReplicaWithStuckStreamsStandsInAtOnce) {
+  disks_[2].fault = Fault::kHangs;
+  Start({.max_inflight = 16});
+  const auto put = [&] { return Put(group_->OpenQuorum(upload_, "a").value(), 1); };
+  for (int i = 0; i < 6; ++i) ASSERT_EQ(put(), absl::OkStatus());
+  ASSERT_GT(group_->Stats().dropped, 0u);
+  std::swap(disks_[1].fault, disks_[2].fault);
+  const TimePoint begun = cluster().Now();
+  EXPECT_EQ(put(), absl::OkStatus());
+  EXPECT_LT(cluster().Now() - begun, seconds(1));
   disks_[1].fault = Fault::kNone;
 }
 

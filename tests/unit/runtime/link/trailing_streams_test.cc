@@ -50,7 +50,7 @@ TEST_F(TrailingStreamsTest, HungRouteKeepsTheOldestAndAProbe) {
   EXPECT_THAT(cancelled_, ElementsAre(4, 3, 2, 6));
 }
 
-TEST_F(TrailingStreamsTest, SlowRouteRefusesNewStreams_AndKeepsTheOthersForFourTimesAsLong) {
+TEST_F(TrailingStreamsTest, SlowRouteLosesOneStreamForEachNewOne_ForFourTimesAsLong) {
   Add(4);
   now_ += 3s;
   Succeed(1);
@@ -60,11 +60,11 @@ TEST_F(TrailingStreamsTest, SlowRouteRefusesNewStreams_AndKeepsTheOthersForFourT
   EXPECT_THAT(cancelled_, ElementsAre(6));
   Succeed(5);  // a quick success does not shorten the time
   now_ += 10s;
-  Add(1);
-  EXPECT_THAT(cancelled_, ElementsAre(6, 7));
+  Add(1);  // a probe, which takes the place of the newest
+  EXPECT_THAT(cancelled_, ElementsAre(6, 4));
   now_ += 1s;
   Add(1);
-  EXPECT_THAT(cancelled_, ElementsAre(6, 7, 4, 3));
+  EXPECT_THAT(cancelled_, ElementsAre(6, 4, 8, 7));
 }
 
 TEST_F(TrailingStreamsTest, SlowRouteStaysSlowBetweenTwoBursts) {
@@ -75,7 +75,7 @@ TEST_F(TrailingStreamsTest, SlowRouteStaysSlowBetweenTwoBursts) {
   Add(4);
   now_ += 2s;
   Add(1);
-  EXPECT_THAT(cancelled_, ElementsAre(6));
+  EXPECT_THAT(cancelled_, ElementsAre(5));
 }
 
 TEST_F(TrailingStreamsTest, OvertakenStreamsYield_UnlessTheyAreLarger) {
@@ -91,21 +91,16 @@ TEST_F(TrailingStreamsTest, OvertakenStreamsYield_UnlessTheyAreLarger) {
   EXPECT_THAT(cancelled_, ElementsAre(6, 2, 3));
 }
 
-TEST_F(TrailingStreamsTest, OverflowEndsWithASuccessAfterTwoSeconds_OrWithTheLastStream) {
-  Add(4);
-  EXPECT_FALSE(trailing_.Overflows("a"));
-  Add(1);
-  EXPECT_FALSE(trailing_.Overflows("b"));
+TEST_F(TrailingStreamsTest, OnlyASlowRouteOverflows_ForTwoSecondsOrUntilItIsEmpty) {
+  Add(5);
+  EXPECT_FALSE(trailing_.Overflows("a", now_));  // it may only pause
   now_ += 1s;
   Succeed(1);
-  now_ += 1s;
-  EXPECT_TRUE(trailing_.Overflows("a"));
-  Succeed(2);
-  EXPECT_FALSE(trailing_.Overflows("a"));
-  Add(3);
-  EXPECT_TRUE(trailing_.Overflows("a"));
-  for (const uint64_t number : {3, 4, 6, 7}) Succeed(number);
-  EXPECT_FALSE(trailing_.Overflows("a"));
+  EXPECT_TRUE(trailing_.Overflows("a", now_));
+  EXPECT_FALSE(trailing_.Overflows("a", now_ + 1s));
+  EXPECT_FALSE(trailing_.Overflows("b", now_));
+  for (const uint64_t number : {2, 3, 4}) Succeed(number);
+  EXPECT_FALSE(trailing_.Overflows("a", now_));
 }
 
 }  // namespace grid::internal::trailing_streams_test
