@@ -117,7 +117,8 @@ class StreamCall {
       return stream_.Finish({grpc::UNIMPLEMENTED, ""}, &finished_);
     }
     message_ = BufferOf(std::string(size, 'x'));
-    OnWritten(true);
+    // Send the first message without the hint, because its write completes only with the headers.
+    stream_.Write(message_, &written_);
   }
 
   void OnRead(bool ok) {
