@@ -67,8 +67,6 @@ void QuorumUpload::Open(const std::vector<ChosenPeer>& peers, const QuorumReques
         refusal.ok() ? call.OpenStream(*target.peer, initial, options) : refusal;
     if (opened.ok()) {
       target.stream = StreamEnd::Take(*std::move(opened));
-      // Write only once the stream may go on, because a replica still reads a cancelled stream.
-      if (context().trailing.Overflows(target.name, context().clock->Now())) rules_.Defer(i);
       continue;
     }
     target.stream =
@@ -199,24 +197,16 @@ void QuorumUpload::Leave(Lock lock, bool in_event) {
   if (rules_.lost()) DropAll(TooFewTargetsError());
   const bool appends = writer_ && rules_.HasRoom();
   if (appends) Append();
-  // Before the steps, so that a deferred target is cancelled before its first write.
-  if (finisher_ && rules_.reached()) OnReached(in_event);
-  bool defers = false;
-  for (size_t i = 0; i < targets_.size(); ++i) {
-    if (rules_.IsDeferred(i) &&
-        !context().trailing.Overflows(targets_[i].name, context().clock->Now()))
-      rules_.Resume(i);
-    TakeStep(i);
-    defers |= rules_.IsDeferred(i);
-  }
+  for (size_t i = 0; i < targets_.size(); ++i) TakeStep(i);
   if (appends) EndWait(writer_.With(absl::OkStatus()), in_event);
+  if (finisher_ && rules_.reached()) OnReached(in_event);
   if (rules_.all_ended()) {
     if (writer_) EndWait(writer_.With(Error()), in_event);
     if (finisher_) EndWait(finisher_.With(Error()), in_event);
     if (timeout_.has_value()) context().alarms->Cancel(*timeout_);
   }
   CountBacklogs();
-  if ((defers || rules_.IsHeld()) && !std::exchange(ticks_, true)) {
+  if (rules_.IsHeld() && !std::exchange(ticks_, true)) {
     context().alarms->After(UploadRules::kTick, IfAlive(this, &QuorumUpload::OnTick));
   }
   std::vector<absl::AnyInvocable<void()>> due = std::exchange(due_, {});
@@ -304,8 +294,8 @@ void QuorumUpload::LetTrail(size_t index, TimePoint now) {
       // Count what a hung replica has received, too. It holds a window and one more message.
       .bytes = backlog + std::min(target.sent, window_bytes_ + largest),
       .upload_size = backlog + target.sent,
-      // A header or a checksum may accompany the one message.
-      .delivered = backlog == 0 && target.sent <= std::min(window_bytes_, largest + largest / 2),
+      // Count an upload that fits the first window too, because it waits only for one round trip.
+      .delivered = backlog == 0 || backlog + target.sent <= window_bytes_,
       .since = now};
   target.trailing =
       context().trailing.Add(target.name, stream, IfAlive(this, &QuorumUpload::Evict, index), due_);

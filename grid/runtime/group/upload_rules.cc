@@ -90,9 +90,6 @@ void UploadRules::Finish() {
 UploadRules::Step UploadRules::TakeStep(size_t target) {
   Target& of = targets_[target];
   if (of.state != State::kOpen || of.writing || lost()) return Step::kNone;
-  if (of.deferred && !IsFull(of) && !reached() && QuorumProceeds()) return Step::kNone;
-  of.deferred = false;
-  of.last_step = now_;
   of.writing = of.backlog.messages > 0;
   if (of.writing) return Step::kWrite;
   if (!finishing_) return Step::kNone;
@@ -141,18 +138,6 @@ bool UploadRules::QuorumIsIdle() const {
   size_t idle = 0;
   for (size_t i = 0; i < targets_.size(); ++i) idle += IsLive(i) && backlog(i) == 0;
   return idle >= needed_;
-}
-
-// Whether enough targets have succeeded, or are neither deferred nor stalled in their last step.
-bool UploadRules::QuorumProceeds() const {
-  size_t proceeding = succeeded_;
-  for (size_t i = 0; i < targets_.size(); ++i) {
-    const Target& target = targets_[i];
-    const bool waits = target.writing || target.state == State::kClosed;
-    const bool stalled = waits && now_ - target.last_step >= kAllowance;
-    proceeding += IsLive(i) && !target.deferred && !stalled;
-  }
-  return proceeding >= needed_;
 }
 
 }  // namespace grid::internal

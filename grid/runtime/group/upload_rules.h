@@ -11,8 +11,6 @@
 // message at once and look idle, even if they are only slightly faster. So they count as busy for as
 // long as a message took before. In effect a target stays while it keeps half of the earlier pace.
 //
-// A target can be deferred: it takes no step while the others make progress and suffice for the quorum.
-//
 // A state machine without threads or a clock. Advance must precede each event.
 #ifndef GRID_GRID_RUNTIME_GROUP_UPLOAD_RULES_H_
 #define GRID_GRID_RUNTIME_GROUP_UPLOAD_RULES_H_
@@ -31,7 +29,7 @@ namespace grid::internal {
 class UploadRules {
  public:
   static constexpr Duration kAllowance = std::chrono::seconds(2);
-  // While IsHeld or a target is deferred, Advance must be called this often.
+  // While IsHeld, Advance must be called this often.
   static constexpr Duration kTick = std::chrono::milliseconds(100);
 
   enum class Step { kNone, kWrite, kHalfClose };
@@ -58,11 +56,6 @@ class UploadRules {
   // Adds a message to the backlog of each live target. `bytes` returns its size for a target.
   void Append(absl::FunctionRef<size_t(size_t)> bytes);
   void Finish();
-
-  // Before the target's first step. TakeStep resumes it if the upload needs it or has its quorum.
-  void Defer(size_t target) { targets_[target].deferred = true; }
-  void Resume(size_t target) { targets_[target].deferred = false; }
-  bool IsDeferred(size_t target) const { return targets_[target].deferred && IsLive(target); }
 
   // The caller must take the step. OnWritten follows a kWrite, which is for the oldest message.
   Step TakeStep(size_t target);
@@ -91,8 +84,7 @@ class UploadRules {
   enum class State { kOpen, kClosed, kDropped, kEnded };
   struct Target {
     State state = State::kOpen;
-    bool writing = false, deferred = false;
-    TimePoint last_step = {};
+    bool writing = false;
     Backlog backlog = {};  // including the message that is being written
     Backlog room;          // `most_`, or less while memory is short
     size_t largest = 0;    // of its messages
@@ -110,7 +102,6 @@ class UploadRules {
   static void ShrinkRoom(Target& target);
   bool AnyIsFull() const;
   bool QuorumIsIdle() const;
-  bool QuorumProceeds() const;
 
   const size_t needed_;
   const Backlog most_;

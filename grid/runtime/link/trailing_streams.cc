@@ -32,7 +32,6 @@ uint64_t TrailingStreams::Add(const std::string& route, const Stream& stream, Ca
     Trailing victim = std::move(of.streams.extract(ChooseVictim(of, now)).mapped());
     Deduct(of.bytes, victim.bytes);
     due.push_back(std::move(victim.cancel));
-    of.overflows_until = now + kRouteHungAfter;
     // Take only one stream from a slow route, because the others may be nearly done.
     if (now < of.slow_until && of.bytes <= limits_.max_buffered_bytes / 4) break;
   }
@@ -72,18 +71,10 @@ void TrailingStreams::OnEnded(const std::string& route, uint64_t number, bool su
     }
   }
   if (!of.streams.empty()) return;
-  of.overflows_until = {};
   // Keep a slow route, because it may be empty for a moment between two bursts.
   std::erase_if(routes_, [now](const auto& entry) {
     return entry.second.streams.empty() && now >= entry.second.slow_until;
   });
-}
-
-bool TrailingStreams::Overflows(const std::string& route, TimePoint now) {
-  std::lock_guard lock(mutex_);
-  const auto found = routes_.find(route);
-  return found != routes_.end() &&
-         now < std::min(found->second.overflows_until, found->second.slow_until);
 }
 
 }  // namespace grid::internal

@@ -30,7 +30,7 @@ class TrailingStreams {
   struct Stream {
     size_t bytes = 0;        // that it keeps in memory
     size_t upload_size = 0;  // in bytes, with the part that the replica has read
-    // It is one small message that has been sent, so a cancellation would spare the replica no work.
+    // All its messages have been sent, so a cancellation would spare the replica no work.
     bool delivered = false;
     TimePoint since = {};  // its quorum
   };
@@ -42,9 +42,6 @@ class TrailingStreams {
                std::vector<Cancel>& due);
   // For each stream of an upload. `number` is 0 if it was not added.
   void OnEnded(const std::string& route, uint64_t number, bool succeeded, TimePoint now);
-  // Whether the route has proved slow, and has lost a stream to its bounds in the last 2 s. A route
-  // that only pauses or hangs does not count, because sparing it work would gain nothing.
-  bool Overflows(const std::string& route, TimePoint now);
 
  private:
   struct Trailing : Stream {
@@ -56,7 +53,7 @@ class TrailingStreams {
     size_t bytes = 0;
     Streams streams = {};
     std::optional<Stream> last_success = {};
-    TimePoint overflows_until = {}, slow_until = {};
+    TimePoint slow_until = {};
   };
 
   Streams::iterator ChooseVictim(Route& route, TimePoint now) const

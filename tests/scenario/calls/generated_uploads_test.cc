@@ -337,14 +337,15 @@ class SustainedRun {
 
   void CheckShare() {
     ASSERT_TRUE(cluster_->RunUntil([&] { return group_->Stats().dropped > 0; }, 10min));
-    // Until its next success the replica could as well be hung, so it gets data that it wastes. Let
-    // it work that off before the count.
+    // A replica still reads the first window of a cancelled stream, so small objects have no such bound.
+    if (!large_) return;
+    // Count once the streams of the first overflow have ended.
     const size_t settled = disks_[2].files.size() + 2 * trailing_;
     ASSERT_TRUE(cluster_->RunUntil([&] { return disks_[2].files.size() > settled; }, 1h));
     const size_t before = disks_[2].files.size();
     const size_t possible = 4 * trailing_;
     cluster_->RunFor(disks_[2].per_chunk * chunks_ * possible);
-    EXPECT_GE(disks_[2].files.size() - before, possible * 2 / 3) << "of " << possible;
+    EXPECT_GE(disks_[2].files.size() - before, possible / 2) << "of " << possible;
   }
   void CheckRecovery() {
     disks_[2].per_chunk = disks_[0].per_chunk / 4;
@@ -409,12 +410,13 @@ class SustainedRun {
   testing::Random random_;
   const bool crowded_ = random_.OneIn(4), each_ = random_.OneIn(2);
   const size_t shards_ = each_ ? 3 : 1, writers_ = crowded_ ? Draw(4, 8) : Draw(1, 4);
-  const size_t chunks_ = crowded_ ? Draw(20, 30) : Draw(2, 6);
+  const bool large_ = !crowded_ && random_.OneIn(2);  // objects of 20 windows or more
+  const size_t chunks_ = crowded_ || large_ ? Draw(20, 30) : Draw(2, 6);
   const size_t chunk_ = (crowded_ ? Draw(32, 64) : Draw(4, 8)) << 10;
-  const size_t window_ = chunk_ * Draw(1, crowded_ ? 2 : 8);
+  const size_t window_ = large_ ? chunk_ : chunk_ * Draw(1, crowded_ ? 2 : 8);
   const size_t trailing_ = Draw(8, 16);  // about so many whole objects may go on after their quorum
   const size_t budget_ = crowded_ ? Draw(1, 4) << 20 : 4 * trailing_ * chunks_ * chunk_;
-  const size_t slower_percent_ = random_.OneIn(2) ? Draw(15, 50) : Draw(50, 300);
+  const size_t slower_percent_ = random_.OneIn(2) ? Draw(15, 50) : Draw(50, large_ ? 100 : 300);
   const Duration per_object_ = random_.Between(10ms, 200ms);
   std::array<Disk, 3> disks_;
   size_t running_ = 0, begun_ = 0;

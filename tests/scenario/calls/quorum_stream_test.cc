@@ -277,21 +277,20 @@ TEST_F(QuorumStreamTest, HealthyReplicaKeepsABurstOfUploads) {
   EXPECT_EQ(disks_[2].files.size(), 300u);
 }
 
-TEST_F(QuorumStreamTest, OverflowingReplicaGetsNoDataToWaste_ButStandsInForAHungOne) {
-  disks_[2].per_chunk = milliseconds(100);
+TEST_F(QuorumStreamTest, ReplicaThatCommitsLateGetsAllCopies_AndStandsInWithoutDelay) {
+  disks_[2].per_chunk = milliseconds(10);
+  disks_[2].commit = seconds(3);
   Start({.max_inflight = 16});
-  const auto put = [&](const std::string& name) {
-    return Put(group_->OpenQuorum(upload_, name).value(), kFits);
-  };
-  ASSERT_EQ(put("first"), absl::OkStatus());
-  ASSERT_TRUE(cluster().RunUntil([&] { return OpenStreams() == 0; }, seconds(60)));
-  for (int i = 0; i < 6; ++i) ASSERT_EQ(put(std::to_string(i)), absl::OkStatus());
-  EXPECT_EQ(group_->Stats().dropped, 2u);
+  for (int i = 0; i < 40; ++i) {
+    ASSERT_EQ(Put(group_->OpenQuorum(upload_, std::to_string(i)).value(), 2), absl::OkStatus());
+    cluster().RunFor(milliseconds(250));
+  }
+  ASSERT_GT(group_->Stats().dropped, 0u);
   disks_[1].fault = Fault::kHangs;
-  EXPECT_EQ(put("last"), absl::OkStatus());
-  EXPECT_EQ(disks_[2].files.size(), 1 + 4 + 1u);
-  EXPECT_FALSE(disks_[2].read.contains("5"));
+  EXPECT_EQ(Put(Open({}, {.timeout = seconds(4)}), 2), absl::OkStatus());
+  EXPECT_EQ(disks_[2].files.size(), 40 + 1u);
   disks_[1].fault = Fault::kNone;
+  EXPECT_EQ(ResultOf(1), absl::OkStatus());
 }
 
 TEST_F(QuorumStreamTest, ReplicaWithStuckStreamsStandsInAtOnce) {

@@ -49,6 +49,7 @@ struct Disk {
       if (!slept.ok()) co_return slept;
     }
     if (fault == Fault::kFailsToCommit) co_return absl::InternalError("fsync has failed");
+    if (commit != Duration(0)) (co_await Sleep(commit)).IgnoreError();
     files[name] = file;
     if (fault == Fault::kNoResult) co_return absl::OkStatus();
     if (fault == Fault::kTwoResults) (co_await stream.Write(size_t{0})).IgnoreError();
@@ -66,6 +67,7 @@ struct Disk {
   }
 
   Duration per_chunk{0};
+  Duration commit{0};  // a cancellation does not undo a commit that has begun
   Fault fault = Fault::kNone;
   size_t fault_after = 0;                              // chunks
   std::map<std::string, size_t> read = {};             // bytes of each object

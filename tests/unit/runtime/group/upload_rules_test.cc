@@ -211,41 +211,4 @@ TEST(UploadRulesWithShortMemory, BacklogKeepsItsSize_AndNoOtherGrowsToIt) {
   EXPECT_EQ(Fill(rules, true), 0u);
 }
 
-TEST_F(UploadRulesTest, DeferredTargetResumesOnceItsBacklogIsFull) {
-  rules_.Defer(2);
-  Write(kBacklog / kMessage);
-  EXPECT_TRUE(rules_.IsDeferred(2));
-  Write(1000);
-  EXPECT_FALSE(rules_.IsDeferred(2));
-  EXPECT_EQ(Dropped(), 0);
-}
-
-TEST_F(UploadRulesTest, DeferredTargetReplacesAFailedOne) {
-  rules_.Defer(2);
-  Append();
-  EXPECT_EQ(rules_.TakeStep(2), Step::kNone);
-  rules_.OnEnded(0, false);
-  EXPECT_EQ(rules_.TakeStep(2), Step::kWrite);
-}
-
-TEST_F(UploadRulesTest, DeferredTargetReplacesOneThatStallsForItsAllowance) {
-  rules_.Defer(2);
-  rules_.Advance(now_ += 1min);  // the source is slow
-  EXPECT_EQ(rules_.TakeStep(2), Step::kNone);
-  rules_.Finish();
-  EXPECT_EQ(rules_.TakeStep(0), Step::kHalfClose);
-  rules_.Advance(now_ + 1999ms);
-  EXPECT_EQ(rules_.TakeStep(2), Step::kNone);
-  rules_.Advance(now_ + 2s);
-  EXPECT_EQ(rules_.TakeStep(2), Step::kHalfClose);
-}
-
-TEST_F(UploadRulesTest, OnlyASpareTargetStaysDeferred) {
-  rules_.Defer(1);
-  rules_.Defer(2);
-  Append();
-  EXPECT_EQ(rules_.TakeStep(1), Step::kWrite);
-  EXPECT_EQ(rules_.TakeStep(2), Step::kNone);
-}
-
 }  // namespace grid::internal::upload_rules_test

@@ -91,16 +91,4 @@ TEST_F(TrailingStreamsTest, OvertakenStreamsYield_UnlessTheyAreLarger) {
   EXPECT_THAT(cancelled_, ElementsAre(6, 2, 3));
 }
 
-TEST_F(TrailingStreamsTest, OnlyASlowRouteOverflows_ForTwoSecondsOrUntilItIsEmpty) {
-  Add(5);
-  EXPECT_FALSE(trailing_.Overflows("a", now_));  // it may only pause
-  now_ += 1s;
-  Succeed(1);
-  EXPECT_TRUE(trailing_.Overflows("a", now_));
-  EXPECT_FALSE(trailing_.Overflows("a", now_ + 1s));
-  EXPECT_FALSE(trailing_.Overflows("b", now_));
-  for (const uint64_t number : {2, 3, 4}) Succeed(number);
-  EXPECT_FALSE(trailing_.Overflows("a", now_));
-}
-
 }  // namespace grid::internal::trailing_streams_test
