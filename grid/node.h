@@ -148,7 +148,8 @@ class Node {
   // In `topic`, "*" matches one segment, and a final "**" any number; the first segment is literal.
   // `function` may take the message's topic as well, may be a coroutine, and must not block; see Hears in
   // actor/subscriber.h. It skips other types that a Publisher sends to all subscribers. Beyond ten
-  // exceptions in a minute, it logs and counts them, and acknowledges publications to all subscribers.
+  // exceptions in a minute, it acknowledges the messages for which it throws, and logs and counts them.
+  // A consumer group's worker ends if it throws for eleven jobs in a row.
   //
   // Blocks until the publishers know of the subscription (grid/docs/topics.md has the exceptions), and returns
   // the handle that stops it. Call it after Start, and not on one of the node's own threads.

@@ -12,6 +12,8 @@
 namespace grid::fleet {
 namespace {
 
+constexpr auto kThrow = [](const std::string&) -> void { throw std::runtime_error("any line"); };
+
 class ThrowingSubscriberTest : public ::testing::Test {
  protected:
   // Throws for every second line.
@@ -70,17 +72,37 @@ TEST_F(ThrowingSubscriberTest, CoroutineSkipsMessagesBeyondTheRestartLimit) {
   ExpectToOutliveItsExceptions();
 }
 
-TEST_F(ThrowingSubscriberTest, EachFailedJobOfAConsumerGroupIsReported) {
+TEST_F(ThrowingSubscriberTest, WorkerSkipsBadJobsAmongGoodOnes) {
   Subscribe(Hears(kLine, [this](const std::string& line) { Handle(line); }), "room/1/workers");
-  EXPECT_EQ(PublishBurst(ToGroups()), 50);
+  EXPECT_EQ(PublishBurst(ToGroups()), 10);
   EXPECT_EQ(handled_, 50);
-  EXPECT_EQ(host().Stats().restarts, 10u);
+}
+
+TEST_F(ThrowingSubscriberTest, CoroutineWorkerSkipsBadJobsAmongGoodOnes) {
+  Subscribe(Hears(kLine, [this](const std::string& line) { return HandleLater(line); }),
+            "room/1/workers");
+  EXPECT_EQ(PublishBurst(ToGroups()), 10);
+  EXPECT_EQ(handled_, 50);
+}
+
+TEST_F(ThrowingSubscriberTest, WorkerThatFailsEveryJobLeavesItsShareToTheOthers) {
+  Subscribe(Hears(kLine, kThrow), "room/1/workers");
+  Subscribe(Hears(kLine, [this](const std::string&) { ++handled_; }), "room/1/workers");
+  EXPECT_EQ(PublishBurst(ToGroups()), 11);
+  EXPECT_EQ(handled_, 89);
+  EXPECT_EQ(host().Stats().restart_limit, 1u);
+}
+
+TEST_F(ThrowingSubscriberTest, FunctionOutsideAGroupOutlivesExceptionsInARow) {
+  Subscribe(Hears(kLine, kThrow));
+  EXPECT_EQ(PublishBurst(), 10);
+  EXPECT_EQ(host().Stats().exceptions, 100u);
 }
 
 TEST_F(ThrowingSubscriberTest, PatternSkipsItsCopiesOfJobs) {
-  Subscribe(Hears(kLine, [this](const std::string& line) { Handle(line); }), "room/*");
+  Subscribe(Hears(kLine, kThrow), "room/*");
   EXPECT_EQ(PublishBurst(ToGroups()), 10);
-  EXPECT_EQ(handled_, 50);
+  EXPECT_EQ(host().Stats().exceptions, 100u);
 }
 
 TEST_F(ThrowingSubscriberTest, ActorThatTheProgramStartsKeepsItsRestartLimit) {

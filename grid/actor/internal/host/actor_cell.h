@@ -47,6 +47,7 @@ struct SubscribedFunction {
   absl::StatusOr<std::unique_ptr<Actor>> operator()() const { return make(); }
 
   ActorFactory make;
+  int64_t exceptions_in_a_row = 0;
 };
 
 class ActorCell final : public ResidentBox {
@@ -157,7 +158,9 @@ class ActorCell final : public ResidentBox {
   void OnException(std::string_view where, const std::exception_ptr& thrown);
   // The same for the handler of `letter`, which gets its response.
   void OnHandlerException(Letter& letter, const std::exception_ptr& thrown);
-  // The same as the outcome of a start, which has failed.
+  // Counts the exception for `letter`, and returns whether the actor continues without a restart.
+  bool OutlivesException(const Letter& letter);
+  // As OnException, for a start. Returns its outcome.
   absl::Status StartError(std::string_view where, const std::exception_ptr& thrown);
 
   // The stop hook (actor_stop_hook.cc). The first three run on any thread, the others on the strand.
@@ -245,6 +248,7 @@ class ActorCell final : public ResidentBox {
   bool hook_waits_ : 1 = false;   // for its permit
   bool interrupted_ : 1 = false;  // a kill or an exception may have left the state half changed
   bool in_plain_handler_ : 1 = false;  // its response may resume a lane before it returns
+  bool has_succeeded_ : 1 = false;     // a handler has returned since the last exception
 
   std::atomic<Stopping> stopping_{Stopping::kNo};  // any thread; changed with the lock
 };

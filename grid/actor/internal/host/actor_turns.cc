@@ -247,6 +247,7 @@ void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour,
     letter.reply.AllowPostponing();
     try {
       behaviour(letter, context);
+      has_succeeded_ = true;
     } catch (...) {
       OnHandlerException(letter, std::current_exception());
     }
@@ -380,6 +381,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
       ActorContext context(*this, &*current);
       try {
         co_await (*behaviour)(*current, context);
+        has_succeeded_ = true;
       } catch (...) {
         exception = std::current_exception();
       }
