@@ -346,6 +346,16 @@ TEST_F(EtcdBackendTest, ASessionEndsWithItsMemberKey_AndItsLeaseIsLeftToExpire) 
   }
 }
 
+TEST_F(EtcdBackendTest, TheReadOfTheMemberKeyHasAWholeAttemptAfterASlowRenewal) {
+  OpenSession(1);
+  RenewAndFind({200, "{}"});  // no successor
+  Renew(1);
+  clock_->Advance(std::chrono::milliseconds(600));
+  Answer({200, R"({"result":{"TTL":"6"}})"});
+  EXPECT_EQ(http_->asked.back().target, "/v3/kv/range");
+  EXPECT_EQ(http_->asked.back().limit, seconds(1));
+}
+
 // A new lease for the same incarnation would keep tokens valid whose keys expire with the old lease.
 TEST_F(EtcdBackendTest, ARegistrationThatMissesTheMemberKeyEndsTheSession) {
   OpenSession(1);

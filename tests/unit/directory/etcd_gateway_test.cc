@@ -170,6 +170,7 @@ TEST_F(EtcdGatewayTest, ATokenThatEtcdIgnoresIsReplaced) {
   EXPECT_TRUE(Ask({kToken, kDone}).ok());
   EXPECT_TRUE(absl::IsDeadlineExceeded(Ask({kTimedOut, kDone, kTimedOut})));
   EXPECT_EQ(http_->asked.at(3).authorization, "");
+  EXPECT_FALSE(http_->asked[3].may_reuse) << "a renewal may need the idle connection";
   EXPECT_EQ(http_->asked.at(4).authorization, "t");
   EXPECT_TRUE(Ask({{200, R"({"token":"new"})"}, kDone}).ok());
   EXPECT_EQ(http_->asked.back().authorization, "new");

@@ -186,7 +186,7 @@ void EtcdBackend::KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> don
                   // Once in a lease, and for the next renewal, so that none depends on a second request.
                   // Read one key at a time, because a second connection would need DNS.
                   if (std::exchange(member_.check_due, false)) {
-                    CheckMemberKey(call.member, left);
+                    CheckMemberKey(call.member, attempt_);
                   } else if (gateway_->Now() >= look_at_) {
                     look_at_ = gateway_->Now() + std::chrono::seconds(ttl_s_);
                     member_.check_due = true;

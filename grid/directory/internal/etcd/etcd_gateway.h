@@ -85,6 +85,8 @@ class EtcdGateway {
   // pages, because each timeout moves all watches to another endpoint, where they list again.
   bool has_long_lists() const { return Now() < long_lists_until_; }
   void OnLongList() { long_lists_until_ = Now() + std::chrono::minutes(1); }
+  // The lookup that reads pages at the moment, if any.
+  std::weak_ptr<void>& paged_lookup() { return paged_lookup_; }
 
   // Logs `line` followed by the message of `cause`, at most once an hour for each line.
   void Warn(const char* line, const absl::Status& cause = absl::OkStatus());
@@ -129,6 +131,7 @@ class EtcdGateway {
   LogLimit warnings_{std::chrono::hours(1), 8};
   bool behind_proxy_ = false;
   TimePoint long_lists_until_ = TimePoint::min();
+  std::weak_ptr<void> paged_lookup_;
   int failed_watches_ = 0;  // in a row, of the present form
   RequestTurns turns_{*clock_, options_.max_requests};
   size_t endpoint_ = 0;

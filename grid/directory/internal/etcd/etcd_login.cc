@@ -145,7 +145,9 @@ void EtcdLogin::CheckToken() {
     gateway_.Send(endpoint, {.target = "/v3/kv/txn", .authorization = token_, .limit = limit}, {},
                   with_token);
   };
-  gateway_.Send(gateway_.endpoint(), {.target = "/v3/kv/txn", .limit = kLimit}, {}, without_token);
+  // Leave the idle connections to the renewals, because a timeout closes one and DNS may be away.
+  gateway_.Send(gateway_.endpoint(), {.target = "/v3/kv/txn", .limit = kLimit, .may_reuse = false},
+                {}, without_token);
 }
 
 void EtcdLogin::AwaitLogin(const std::shared_ptr<Question>& question) {

@@ -40,25 +40,28 @@ class EtcdListing final : public std::enable_shared_from_this<EtcdListing> {
     // Only a lookup has one. It also ends when etcd is silent for one attempt, so that a cache can serve it.
     TimePoint deadline = TimePoint::max();
   };
-  struct List {
-    uint64_t revision = 0;
-    std::vector<json::object> pairs = {};
-  };
-  using Done = absl::AnyInvocable<void(const absl::StatusOr<List>&)>;
+  // Gets each pair as soon as its page arrives, because their JSON takes much memory.
+  using OnPair = absl::AnyInvocable<void(json::object)>;
+  using Done = absl::AnyInvocable<void(const absl::StatusOr<uint64_t>& revision)>;
 
-  EtcdListing(EtcdGateway& gateway, etcd::EtcdRange range, Options options, Done done)
-      : gateway_(gateway), rest_(std::move(range)), options_(options), done_(std::move(done)) {}
+  EtcdListing(EtcdGateway& gateway, etcd::EtcdRange range, Options options, OnPair on_pair,
+              Done done)
+      : gateway_(gateway),
+        rest_(std::move(range)),
+        options_(options),
+        on_pair_(std::move(on_pair)),
+        done_(std::move(done)) {}
 
-  void Start() { AskForPage(options_.in_pages ? kFirstPageKeys : kAllKeys); }
+  void Start() { AskForPage(options_.in_pages && MayUsePages() ? kFirstPageKeys : kAllKeys); }
   void Cancel() { cancelled_ = true; }
 
  private:
   void AskForPage(size_t keys) {
     json::object request = etcd::Range(rest_.begin, rest_.end);
     if (keys != kAllKeys) request["limit"] = std::to_string(keys);
-    if (list_.revision != 0) request["revision"] = std::to_string(list_.revision);
+    if (revision_ != 0) request["revision"] = std::to_string(revision_);
     const TimePoint asked = gateway_.Now();
-    Duration limit = options_.attempt * (list_.revision == 0 ? 1 : kPageFactor);
+    Duration limit = options_.attempt * (revision_ == 0 ? 1 : kPageFactor);
     if (is_lookup()) limit = std::min(limit, options_.deadline - asked);
     gateway_.Ask("/v3/kv/range", std::move(request), limit,
                  [self = shared_from_this(), keys, asked](absl::StatusOr<json::object> page) {
@@ -69,16 +72,18 @@ class EtcdListing final : public std::enable_shared_from_this<EtcdListing> {
   }
 
   void OnPageFailed(const absl::Status& why, size_t keys) {
-    const bool goes_on = !is_lookup() || (why.GetPayload(kPartialResponsePayload).has_value() &&
-                                          gateway_.Now() < options_.deadline);
-    if (goes_on && absl::IsDeadlineExceeded(why) && keys > kFirstPageKeys)
+    const bool is_long =
+        why.GetPayload(kPartialResponsePayload).has_value() || (keys == kAllKeys && revision_ != 0);
+    const bool goes_on = !is_lookup() || (is_long && gateway_.Now() < options_.deadline);
+    if (goes_on && absl::IsDeadlineExceeded(why) && keys > kFirstPageKeys && MayUsePages())
       return AskForPage(kFirstPageKeys);
     // etcd has compacted the list's revision, so the list must begin again.
     done_(absl::IsOutOfRange(why) ? absl::UnavailableError(why.message()) : why);
   }
 
   void OnPage(json::object page, size_t keys, Duration took) {
-    if (list_.revision == 0) list_.revision = etcd::Revision(page);
+    const bool is_first = revision_ == 0;
+    if (is_first) revision_ = etcd::Revision(page);
     // Frequent lookups would keep each other in pages for as long as etcd is slow.
     if (!is_lookup() && gateway_.Now() - began_ > 2 * options_.attempt) gateway_.OnLongList();
     const json::array& pairs = JsonArray(page, "kvs");
@@ -89,14 +94,25 @@ class EtcdListing final : public std::enable_shared_from_this<EtcdListing> {
       return done_(absl::ResourceExhaustedError(
           absl::StrCat("max_answer_bytes (", most, "): etcd's response is larger")));
     }
-    if (pairs.empty()) return done_(std::move(list_));
-    for (json::value& pair : page["kvs"].get_array())
-      list_.pairs.push_back(pair.is_object() ? std::move(pair.get_object()) : json::object());
-    if (keys == kAllKeys || !JsonTrue(page, "more")) return done_(std::move(list_));
-    rest_.begin = EtcdBytes(list_.pairs.back(), "key") + '\0';
+    if (pairs.empty()) return done_(revision_);
+    rest_.begin = EtcdBytes(JsonObject(pairs.back()), "key") + '\0';
+    for (json::value& pair : page["kvs"].get_array()) {
+      if (pair.is_object()) on_pair_(std::move(pair.get_object()));
+    }
+    if (keys == kAllKeys || !JsonTrue(page, "more")) return done_(revision_);
+    // Ask for all the rest with a longer limit, because a pause of etcd may have made the lookup late.
+    if (is_first && is_lookup() && options_.in_pages) return AskForPage(kAllKeys);
     const double factor =
         took * kPageFactor <= options_.attempt ? kPageFactor : 1.0 * options_.attempt / took;
     AskForPage(std::max(kFirstPageKeys, static_cast<size_t>(factor * static_cast<double>(keys))));
+  }
+
+  // Let only one lookup at a time use pages, because it keeps its turn until the last one.
+  bool MayUsePages() {
+    if (!is_lookup()) return true;
+    std::weak_ptr<void>& paged = gateway_.paged_lookup();
+    if (paged.expired()) paged = weak_from_this();
+    return paged.lock().get() == this;
   }
 
   bool is_lookup() const { return options_.deadline != TimePoint::max(); }
@@ -104,10 +120,11 @@ class EtcdListing final : public std::enable_shared_from_this<EtcdListing> {
   EtcdGateway& gateway_;
   etcd::EtcdRange rest_;
   const Options options_;
+  OnPair on_pair_;
   Done done_;
   const TimePoint began_ = gateway_.Now();
-  List list_;
-  size_t bytes_ = 0;  // of the pages so far
+  uint64_t revision_ = 0;  // of the first page
+  size_t bytes_ = 0;       // of the pages so far
   bool cancelled_ = false;
 };
 
@@ -127,7 +144,8 @@ class EtcdSubscription final : public Subscription {
     listing_ = std::make_shared<EtcdListing>(
         *gateway_, etcd::EtcdRange{range_.begin, feed_ ? range_.begin + '\0' : range_.end},
         EtcdListing::Options{attempt_, feed_ || gateway_->has_long_lists()},
-        [this](const auto& list) { OnList(list); });
+        [this](const json::object& pair) { OnListed(pair); },
+        [this](const auto& revision) { OnListEnd(revision); });
     listing_->Start();
   }
   ~EtcdSubscription() override {
@@ -138,19 +156,19 @@ class EtcdSubscription final : public Subscription {
   }
 
  private:
-  void OnList(const absl::StatusOr<EtcdListing::List>& list) {
-    if (!list.ok()) return sink_.OnEnd(list.status());
-    seen_ = list->revision;
-    std::vector<Entry> entries;
-    for (const json::object& pair : list->pairs) {
-      std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
-      if (!entry.has_value() || feed_) continue;
-      keys_->OnPut(pair, *entry);
-      entries.push_back(*std::move(entry));
-    }
+  void OnListed(const json::object& pair) {
+    std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
+    if (!entry.has_value() || feed_) return;
+    keys_->OnPut(pair, *entry);
+    listed_.push_back(*std::move(entry));
+  }
+
+  void OnListEnd(const absl::StatusOr<uint64_t>& revision) {
+    if (!revision.ok()) return sink_.OnEnd(revision.status());
+    seen_ = *revision;
     if (feed_) feeds_->push_back(keys_);
     Open();
-    sink_.OnAll(std::move(entries));
+    sink_.OnAll(std::exchange(listed_, {}));
   }
 
   void Open() {
@@ -238,6 +256,7 @@ class EtcdSubscription final : public Subscription {
   const std::shared_ptr<WatchedKeys> keys_ = std::make_shared<WatchedKeys>(range_, sink_);
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   std::shared_ptr<EtcdListing> listing_;
+  std::vector<Entry> listed_;  // of the pages so far
   std::unique_ptr<HttpExchange> stream_;
   uint64_t seen_ = 0;  // the last revision that the sink has got
   // Of the stream.
@@ -266,11 +285,12 @@ void EtcdBackend::ResolveNow(Selector selector, Duration limit, TimePoint until,
   const auto lookup = std::make_shared<WatchedKeys::Lookup>();
   lookup->range = etcd::RangeOf(prefix_, selector);
   for (const auto& feed : *feeds_) feed->OnLookupBegun(lookup);
-  auto on_list = [this, lookup, feeds = *feeds_, selector = std::move(selector),
-                  done = std::move(done)](const absl::StatusOr<EtcdListing::List>& list) mutable {
-    if (!list.ok()) return done(list.status());
+  const auto pairs = std::make_shared<std::vector<json::object>>();
+  auto on_list = [this, lookup, pairs, feeds = *feeds_, selector = std::move(selector),
+                  done = std::move(done)](const auto& result) mutable {
+    if (!result.ok()) return done(result.status());
     std::map<std::pair<Name, uint64_t>, Entry> found;
-    for (const json::object& pair : list->pairs) {
+    for (const json::object& pair : *pairs) {
       std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
       if (!entry.has_value() || !selector.Matches(*entry)) continue;
       for (const auto& feed : feeds) feed->OnFound(*lookup, pair, *entry);
@@ -282,14 +302,17 @@ void EtcdBackend::ResolveNow(Selector selector, Duration limit, TimePoint until,
   };
   if (ranges.empty()) {
     const EtcdListing::Options options{limit, is_late, std::max(until, gateway_->Now() + limit)};
-    return std::make_shared<EtcdListing>(*gateway_, lookup->range, options, std::move(on_list))
+    const auto keep = [pairs](json::object pair) { pairs->push_back(std::move(pair)); };
+    return std::make_shared<EtcdListing>(*gateway_, lookup->range, options, keep,
+                                         std::move(on_list))
         ->Start();
   }
-  gateway_->Ask("/v3/kv/txn", etcd::Transaction({}, std::move(ranges)), limit,
-                [on_list = std::move(on_list)](const absl::StatusOr<json::object>& answer) mutable {
-                  if (!answer.ok()) return on_list(answer.status());
-                  on_list(EtcdListing::List{.pairs = etcd::TransactionPairs(*answer)});
-                });
+  gateway_->Ask(
+      "/v3/kv/txn", etcd::Transaction({}, std::move(ranges)), limit,
+      [pairs, on_list = std::move(on_list)](const absl::StatusOr<json::object>& answer) mutable {
+        if (answer.ok()) *pairs = etcd::TransactionPairs(*answer);
+        on_list(answer);
+      });
 }
 
 std::unique_ptr<Subscription> EtcdBackend::Subscribe(const Selector& selector,

@@ -40,7 +40,7 @@ class SlowEtcd final : public HttpClient {
     }
     const bool refused = request.contains("revision") && std::exchange(compacts, false);
     std::string body = refused ? R"({"error":"compacted","code":11})" : Page(request);
-    const Duration wait = std::exchange(hangs, false) ? seconds(100) : latency;
+    const Duration wait = hangs-- > 0 ? seconds(100) : latency;
     const Duration takes = wait + milliseconds(body.size() / bytes_per_ms);
     timeouts += takes > post.limit;
     alarms_->After(
@@ -59,9 +59,10 @@ class SlowEtcd final : public HttpClient {
   std::map<std::string, std::string> table;
   size_t bytes_per_ms = 50;
   Duration latency = {};
-  bool compacts = false;  // the revision of the next list
-  bool hangs = false;     // at the next request
-  bool streams = true;    // a response that is too late has begun to arrive
+  bool compacts = false;        // the revision of the next list
+  int hangs = 0;                // at so many of the next requests
+  bool streams = true;          // a response that is too late has begun to arrive
+  bool checks_revision = true;  // only one list may be read at a time
   size_t timeouts = 0;
   uint64_t listed_at = 0, watched_from = 0;  // the revisions of the last list of patterns
 
@@ -75,7 +76,7 @@ class SlowEtcd final : public HttpClient {
     ++revision_;
     if (more() && at == table.begin()) {
       listed_at = revision_;
-    } else if (more()) {
+    } else if (more() && checks_revision) {
       EXPECT_EQ(JsonNumber(request, "revision"), listed_at);
     }
     for (; more() && (limit == 0 || pairs.size() < limit); ++at) {
@@ -217,8 +218,38 @@ TEST_F(PatternListTest, LookupAsksForTheWholeListAgainAfterOneHungRequest) {
   UseEtcd();
   etcd_->bytes_per_ms = 100'000;
   etcd_->latency = seconds(1);
-  etcd_->hangs = true;
+  etcd_->hangs = 1;
   EXPECT_EQ(Lookup(seconds(4)).value().entries.size(), kPatterns);
+}
+
+TEST_F(PatternListTest, LookupTakesTwoRoundTripsAfterAPauseOfEtcd) {
+  UseEtcd();
+  etcd_->bytes_per_ms = 100'000;
+  etcd_->latency = milliseconds(1'500);
+  etcd_->hangs = 2;
+  EXPECT_EQ(Lookup(seconds(8)).value().entries.size(), kPatterns);
+}
+
+TEST_F(PatternListTest, LookupUsesPagesIfAProxyWithholdsAVeryLongList) {
+  UseEtcd();
+  etcd_->bytes_per_ms = 20;
+  etcd_->streams = false;
+  EXPECT_EQ(Lookup(seconds(60)).value().entries.size(), kPatterns);
+}
+
+TEST_F(PatternListTest, LongLookupsLeaveTurnsForOtherRequests) {
+  UseEtcd();
+  etcd_->checks_revision = false;
+  for (int i = 0; i < 16; ++i) {
+    At("self").Resolve(Selector::Under(*Path::Parse(kPatternsPath)), seconds(60),
+                       [](const absl::StatusOr<Resolution>&) {});
+  }
+  RunFor(milliseconds(100));
+  testing::Probe<absl::StatusOr<Resolution>> found("Resolve");
+  At("self").Resolve(Selector::Under(*Path::Parse("r")), seconds(3), found.Handler());
+  RunFor(seconds(3));
+  ASSERT_TRUE(found.done());
+  EXPECT_EQ(found.value().status(), absl::OkStatus());
 }
 
 TEST_F(PatternListTest, LookupUsesItsCacheIfPagesTakeTooLong_AndAfterOneSilentAttempt) {
