@@ -93,6 +93,21 @@ TEST_F(ThrowingSubscriberTest, WorkerThatFailsEveryJobLeavesItsShareToTheOthers)
   EXPECT_EQ(host().Stats().restart_limit, 1u);
 }
 
+TEST_F(ThrowingSubscriberTest, MessagesForAllDoNotSaveAWorkerThatFailsEveryJob) {
+  Subscribe(Hears(kLine, [this](const std::string& line) { Handle(line); }), "room/1/workers");
+  const Publisher jobs = ToGroups(), news = fleet_.simulation.actors(kClient).Topic("room/1");
+  for (int i = 0; i < 11; ++i) {
+    EXPECT_EQ(host().Stats().restart_limit, 0u);
+    for (const bool is_job : {true, false}) {
+      (is_job ? jobs : news).Send(kLine, std::string(is_job ? "0" : "1"), [](const absl::Status&) {
+      });
+      fleet_.simulation.RunFor(seconds(1));
+    }
+  }
+  EXPECT_EQ(handled_, 10);
+  EXPECT_EQ(host().Stats().restart_limit, 1u);
+}
+
 TEST_F(ThrowingSubscriberTest, FunctionOutsideAGroupOutlivesExceptionsInARow) {
   Subscribe(Hears(kLine, kThrow));
   EXPECT_EQ(PublishBurst(), 10);

@@ -47,7 +47,7 @@ struct SubscribedFunction {
   absl::StatusOr<std::unique_ptr<Actor>> operator()() const { return make(); }
 
   ActorFactory make;
-  int64_t exceptions_in_a_row = 0;
+  int64_t failed_jobs_in_a_row = 0;
 };
 
 class ActorCell final : public ResidentBox {
@@ -158,6 +158,10 @@ class ActorCell final : public ResidentBox {
   void OnException(std::string_view where, const std::exception_ptr& thrown);
   // The same for the handler of `letter`, which gets its response.
   void OnHandlerException(Letter& letter, const std::exception_ptr& thrown);
+  // Any other letter counts as a job: that of a consumer group, or a direct message.
+  static bool IsForAll(const Letter& letter) {
+    return letter.sender != nullptr && letter.sender->for_all;
+  }
   // Counts the exception for `letter`, and returns whether the actor continues without a restart.
   bool OutlivesException(const Letter& letter);
   // As OnException, for a start. Returns its outcome.
@@ -248,7 +252,7 @@ class ActorCell final : public ResidentBox {
   bool hook_waits_ : 1 = false;   // for its permit
   bool interrupted_ : 1 = false;  // a kill or an exception may have left the state half changed
   bool in_plain_handler_ : 1 = false;  // its response may resume a lane before it returns
-  bool has_succeeded_ : 1 = false;     // a handler has returned since the last exception
+  bool has_done_job_ : 1 = false;      // since the last job that threw
 
   std::atomic<Stopping> stopping_{Stopping::kNo};  // any thread; changed with the lock
 };

@@ -154,13 +154,12 @@ const Actor::Behaviour* ActorCell::Examine(Letter& letter, const TurnClock& time
 void ActorCell::OnUnknownType(Letter& letter) {
   // A subscriber of Node::Subscribe has one type, and its topic may carry others. In a consumer group a
   // skip would lose the message. A pattern is never in a group.
-  const bool for_all = letter.sender != nullptr && letter.sender->for_all;
   bool by_pattern = IsNameOfPattern(name().text());
   if (const auto own = subscriptions(); own != nullptr && letter.sender != nullptr) {
     ForEachMatch(own->by_topic, letter.sender->topic(),
                  [&](const auto& box) { by_pattern |= IsNameOfPattern(box->name().text()); });
   }
-  if (!by_pattern && !(for_all && options_.attributes.contains(kSingleUseName))) {
+  if (!by_pattern && !(IsForAll(letter) && options_.attributes.contains(kSingleUseName))) {
     Count(runtime_->counters[&ActorStats::unknown_type]);
     return letter.reply.Refuse(UnknownTypeError(name().text(), letter.type()));
   }
@@ -247,7 +246,7 @@ void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour,
     letter.reply.AllowPostponing();
     try {
       behaviour(letter, context);
-      has_succeeded_ = true;
+      has_done_job_ |= !IsForAll(letter);
     } catch (...) {
       OnHandlerException(letter, std::current_exception());
     }
@@ -381,7 +380,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
       ActorContext context(*this, &*current);
       try {
         co_await (*behaviour)(*current, context);
-        has_succeeded_ = true;
+        has_done_job_ |= !IsForAll(*current);
       } catch (...) {
         exception = std::current_exception();
       }
