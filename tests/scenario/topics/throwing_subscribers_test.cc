@@ -108,6 +108,14 @@ TEST_F(ThrowingSubscriberTest, MessagesForAllDoNotSaveAWorkerThatFailsEveryJob) 
   EXPECT_EQ(host().Stats().restart_limit, 1u);
 }
 
+TEST_F(ThrowingSubscriberTest, WorkerThatHasFailedForAllMessagesEndsAtItsFirstJob) {
+  Subscribe(Hears(kLine, kThrow), "room/1/workers");
+  Subscribe(Hears(kLine, [this](const std::string&) { ++handled_; }), "room/1/workers");
+  ASSERT_EQ(PublishBurst(), 10);
+  EXPECT_EQ(PublishBurst(ToGroups()), 1);
+  EXPECT_EQ(handled_, 100 + 99);
+}
+
 TEST_F(ThrowingSubscriberTest, FunctionOutsideAGroupOutlivesExceptionsInARow) {
   Subscribe(Hears(kLine, kThrow));
   EXPECT_EQ(PublishBurst(), 10);

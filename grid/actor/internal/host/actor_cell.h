@@ -47,7 +47,7 @@ struct SubscribedFunction {
   absl::StatusOr<std::unique_ptr<Actor>> operator()() const { return make(); }
 
   ActorFactory make;
-  int64_t failed_jobs_in_a_row = 0;
+  int64_t exceptions_since_job = 0;  // since its last successful one
 };
 
 class ActorCell final : public ResidentBox {
@@ -252,7 +252,7 @@ class ActorCell final : public ResidentBox {
   bool hook_waits_ : 1 = false;   // for its permit
   bool interrupted_ : 1 = false;  // a kill or an exception may have left the state half changed
   bool in_plain_handler_ : 1 = false;  // its response may resume a lane before it returns
-  bool has_done_job_ : 1 = false;      // since the last job that threw
+  bool has_done_job_ : 1 = false;      // since the last exception
 
   std::atomic<Stopping> stopping_{Stopping::kNo};  // any thread; changed with the lock
 };
