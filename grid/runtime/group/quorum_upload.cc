@@ -294,7 +294,8 @@ void QuorumUpload::LetTrail(size_t index, TimePoint now) {
       // Count what a hung replica has received, too. It holds a window and one more message.
       .bytes = backlog + std::min(target.sent, window_bytes_ + largest),
       .upload_size = backlog + target.sent,
-      // Count an upload that fits the first window too, because it waits only for one round trip.
+      // Count an upload that fits the first window as delivered, because it is sent after one round
+      // trip, however slowly the replica reads.
       .delivered = backlog == 0 || backlog + target.sent <= window_bytes_,
       .since = now};
   target.trailing =

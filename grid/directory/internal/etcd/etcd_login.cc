@@ -145,7 +145,8 @@ void EtcdLogin::CheckToken() {
     gateway_.Send(endpoint, {.target = "/v3/kv/txn", .authorization = token_, .limit = limit}, {},
                   with_token);
   };
-  // Leave the idle connections to the renewals, because a timeout closes one and DNS may be away.
+  // Open a new connection, because a timeout would close an idle one. While DNS is unavailable, the
+  // renewals of the lease depend on those.
   gateway_.Send(gateway_.endpoint(), {.target = "/v3/kv/txn", .limit = kLimit, .may_reuse = false},
                 {}, without_token);
 }

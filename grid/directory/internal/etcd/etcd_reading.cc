@@ -40,7 +40,7 @@ class EtcdListing final : public std::enable_shared_from_this<EtcdListing> {
     // Only a lookup has one. It also ends when etcd is silent for one attempt, so that a cache can serve it.
     TimePoint deadline = TimePoint::max();
   };
-  // Gets each pair as soon as its page arrives, because their JSON takes much memory.
+  // Gets each key-value pair as its page arrives, so that a watch need not keep the JSON of all pages.
   using OnPair = absl::AnyInvocable<void(json::object)>;
   using Done = absl::AnyInvocable<void(const absl::StatusOr<uint64_t>& revision)>;
 
@@ -100,14 +100,16 @@ class EtcdListing final : public std::enable_shared_from_this<EtcdListing> {
       if (pair.is_object()) on_pair_(std::move(pair.get_object()));
     }
     if (keys == kAllKeys || !JsonTrue(page, "more")) return done_(revision_);
-    // Ask for all the rest with a longer limit, because a pause of etcd may have made the lookup late.
+    // Ask for the remaining keys in one request, because a pause of etcd, and not a long list, may have
+    // made this lookup late. Pages would then cost needless round trips.
     if (is_first && is_lookup() && options_.in_pages) return AskForPage(kAllKeys);
     const double factor =
         took * kPageFactor <= options_.attempt ? kPageFactor : 1.0 * options_.attempt / took;
     AskForPage(std::max(kFirstPageKeys, static_cast<size_t>(factor * static_cast<double>(keys))));
   }
 
-  // Let only one lookup at a time use pages, because it keeps its turn until the last one.
+  // Let only one lookup at a time use pages, because it holds one of the max_requests
+  // turns until its last page, and other requests need the rest.
   bool MayUsePages() {
     if (!is_lookup()) return true;
     std::weak_ptr<void>& paged = gateway_.paged_lookup();
