@@ -53,6 +53,10 @@ decltype(auto) CallHear(Hear& hear, const Req& message,
   }
 }
 
+// Takes the result of a function of Hears. Logs an error, and records a success, which shows that a
+// worker is not broken.
+void OnHeard(ActorContext& context, const absl::Status& result);
+
 }  // namespace internal
 
 // `hear` takes (const Req&) or (const Req&, std::string_view topic); see Sender::topic. Both arguments
@@ -61,7 +65,6 @@ decltype(auto) CallHear(Hear& hear, const Req& message,
 // returns is logged, and does not reach the publisher.
 template <typename Req, typename Hear>
 ActorFactory Hears(const MessageType<Req>& type, Hear hear) {
-  static constexpr const char* kEvent = "the subscriber has failed";
   using Result = decltype(internal::CallHear(hear, std::declval<const Req&>(), {}));
   if constexpr (internal::kIsAwaitable<Result>) {
     return internal::SubscriberFactory(
@@ -69,23 +72,28 @@ ActorFactory Hears(const MessageType<Req>& type, Hear hear) {
         [hear = std::move(hear)](const Req& message,
                                  ActorContext& context) mutable -> asio::awaitable<absl::Status> {
           const std::string_view topic = context.sender().topic();
-          auto running =
-              internal::AwaitAndLog(context, kEvent, internal::CallHear(hear, message, topic));
-          co_await std::move(running);
+          auto running = internal::CallHear(hear, message, topic);
+          if constexpr (internal::HasStatus<internal::Awaited<Result>>) {
+            const auto result = co_await std::move(running);
+            internal::OnHeard(context, internal::StatusIn(result));
+          } else {
+            (void)co_await std::move(running);
+            internal::OnHeard(context, absl::OkStatus());
+          }
           co_return absl::OkStatus();
         });
   } else {
-    return internal::SubscriberFactory(
-        type, [hear = std::move(hear)](const Req& message, ActorContext& context) {
-          const std::string_view topic = context.sender().topic();
-          if constexpr (internal::HasStatus<Result>) {
-            internal::LogIfError(context, kEvent,
-                                 internal::StatusIn(internal::CallHear(hear, message, topic)));
-          } else {
-            internal::CallHear(hear, message, topic);
-          }
-          return absl::OkStatus();
-        });
+    return internal::SubscriberFactory(type, [hear = std::move(hear)](const Req& message,
+                                                                      ActorContext& context) {
+      const std::string_view topic = context.sender().topic();
+      if constexpr (internal::HasStatus<Result>) {
+        internal::OnHeard(context, internal::StatusIn(internal::CallHear(hear, message, topic)));
+      } else {
+        internal::CallHear(hear, message, topic);
+        internal::OnHeard(context, absl::OkStatus());
+      }
+      return absl::OkStatus();
+    });
   }
 }
 

@@ -93,6 +93,41 @@ TEST_F(ThrowingSubscriberTest, WorkerThatFailsEveryJobLeavesItsShareToTheOthers)
   EXPECT_EQ(host().Stats().restart_limit, 1u);
 }
 
+TEST_F(ThrowingSubscriberTest, ReturnedErrorsDoNotSaveAWorker) {
+  Subscribe(Hears(kLine,
+                  [this](const std::string& line) {
+                    Handle(line);
+                    return absl::InvalidArgumentError("an odd line");
+                  }),
+            "room/1/workers");
+  EXPECT_EQ(PublishBurst(ToGroups()), 11);
+  EXPECT_EQ(host().Stats().restart_limit, 1u);
+}
+
+TEST_F(ThrowingSubscriberTest, ReturnedErrorsDoNotSaveACoroutineWorker) {
+  Subscribe(Hears(kLine,
+                  [this](const std::string& line) -> asio::awaitable<absl::Status> {
+                    co_await HandleLater(line);
+                    co_return absl::InvalidArgumentError("an odd line");
+                  }),
+            "room/1/workers");
+  EXPECT_EQ(PublishBurst(ToGroups()), 11);
+  EXPECT_EQ(host().Stats().restart_limit, 1u);
+}
+
+TEST_F(ThrowingSubscriberTest, UnreadableJobsDoNotSaveAWorker) {
+  Subscribe(Hears(kLine, kThrow), "room/1/workers");
+  const Publisher jobs = ToGroups();
+  const auto ignore = [](const absl::Status&) {};
+  for (int i = 0; i < 11; ++i) {
+    jobs.Send(MessageType<int>{kLine.name()}, i, ignore);
+    jobs.Send(kLine, std::string("0"), ignore);
+    fleet_.simulation.RunFor(seconds(1));
+  }
+  EXPECT_GE(host().Stats().unread, 11u);
+  EXPECT_EQ(host().Stats().restart_limit, 1u);
+}
+
 TEST_F(ThrowingSubscriberTest, MessagesForAllDoNotSaveAWorkerThatFailsEveryJob) {
   Subscribe(Hears(kLine, [this](const std::string& line) { Handle(line); }), "room/1/workers");
   const Publisher jobs = ToGroups(), news = fleet_.simulation.actors(kClient).Topic("room/1");

@@ -100,6 +100,8 @@ class ActorCell final : public ResidentBox {
   bool CancelTimer(ActorTimer timer);
   // Logs an error that no caller receives, at a limited rate.
   void LogFailure(const char* event, const absl::Status& error);
+  // See internal::OnHeard.
+  static void OnHeard(ActorContext& context, const absl::Status& result);
   std::shared_ptr<ActorSubscriptions>& subscriptions() { return subscriptions_; }
   bool has_stop_hook() const { return launched_ && actor_->stop_hook_ != nullptr; }
   bool stopped_itself() const { return stopped_itself_; }

@@ -246,7 +246,6 @@ void ActorCell::RunPlain(Letter& letter, const Actor::PlainBehaviour& behaviour,
     letter.reply.AllowPostponing();
     try {
       behaviour(letter, context);
-      has_done_job_ |= !IsForAll(letter);
     } catch (...) {
       OnHandlerException(letter, std::current_exception());
     }
@@ -380,7 +379,6 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
       ActorContext context(*this, &*current);
       try {
         co_await (*behaviour)(*current, context);
-        has_done_job_ |= !IsForAll(*current);
       } catch (...) {
         exception = std::current_exception();
       }
