@@ -50,6 +50,10 @@ def test_the_script_of_the_demo():
             assert status == 0 and "demo/counter/0: 10" in output and "hello from Python" in output, output
 
 
+def test_the_version_is_that_of_the_library():
+    assert f'GRID_VERSION "{grid.__version__}"' in (ROOT / "grid/version.h").read_text()
+
+
 def test_public_names_have_docstrings():
     for name in set(grid.__all__) - {"Raw"}:
         public = getattr(grid, name)

@@ -1,5 +1,6 @@
 """grid for Python: calls, streams, actors and topics, through the C++ library. See grid/docs/python.md."""
 
+from . import _native
 from ._actors import Actor, on
 from ._client import AsyncClient, Client
 from ._errors import (Aborted, AlreadyExists, Cancelled, DataLoss, DeadlineExceeded, Error, FailedPrecondition,
@@ -11,6 +12,7 @@ from ._streams import AsyncStream, Stream
 from ._values import Attached, Handler, Raw
 from ._workers import Context, context
 
+__version__: str = _native.version()
 __all__ = [
     "Aborted", "Actor", "AlreadyExists", "AsyncClient", "AsyncNode", "AsyncRecipients", "AsyncStream", "Attached",
     "Cancelled", "Client", "Context", "DataLoss", "DeadlineExceeded", "Error", "FailedPrecondition", "Handler",

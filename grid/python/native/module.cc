@@ -4,6 +4,7 @@
 #include <atomic>
 
 #include "grid/base/log.h"
+#include "grid/version.h"
 
 namespace grid::python {
 namespace {
@@ -88,6 +89,8 @@ void RunNode(ReplyTo to, const NodeHandle& node, bool start) { node->Run(std::mo
 void CancelCall(const CancelHandle& call) { call->Cancel(absl::CancelledError("cancelled")); }
 void SetErrorFactory(PyObject* factory) { make_error = Py_NewRef(factory); }
 
+std::string Version() { return GRID_VERSION; }
+
 void AfterFork() {
   ++fork_count;
   nodes_in_destruction = 0;
@@ -106,6 +109,7 @@ void BeforeExit() {
     Export<RunNode>("start_or_stop", "reply", "node", "start"),
     Export<CancelCall>("cancel", "call"),
     Export<SetErrorFactory>("set_error_factory", "factory"),
+    Export<Version>("version"),
     Export<AfterFork>("after_fork"),
     Export<BeforeExit>("before_exit")};
 
