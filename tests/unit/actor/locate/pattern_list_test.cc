@@ -1,6 +1,7 @@
 // How a node gets its list of patterns: in pages from etcd, and despite refusals.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <malloc.h>
 
 #include <algorithm>
 #include <boost/json/serialize.hpp>
@@ -197,6 +198,25 @@ TEST_F(PatternListTest, LongListArrivesAtOneRevisionInPagesThatDoNotTimeOut) {
   const Watcher later = At("self").Watch(Selector::Under(*Path::Parse("grid-patterns/r"))).value();
   RunFor(seconds(3));
   EXPECT_EQ(etcd_->timeouts, 1u) << "a later list begins with pages";
+}
+
+TEST_F(PatternListTest, WatchKeepsNoJsonOfEarlierPages) {
+  constexpr size_t kPadding = 4'000;  // of each value; it is no part of the entry
+  UseEtcd();
+  etcd_->bytes_per_ms = 400;
+  for (auto& [key, value] : etcd_->table) value.append(kPadding, ' ');
+  const auto heap = [] { return mallinfo2().uordblks + mallinfo2().hblkhd; };
+  const size_t before = heap();
+  Watcher watcher = At("self").Watch(Selector::Under(*Path::Parse(kPatternsPath))).value();
+  testing::Probe<absl::StatusOr<WatchEvent>> event("Next");
+  watcher.Next(event.Handler());
+  // Skip the first attempt, because SlowEtcd holds the whole list until it times out.
+  RunFor(seconds(3));
+  ASSERT_FALSE(event.done());
+  size_t peak = before;
+  for (; !event.done(); RunFor(milliseconds(100))) peak = std::max(peak, heap());
+  EXPECT_EQ(event.value().value().entries.size(), kPatterns);
+  EXPECT_LT(peak - before, kPatterns * kPadding * 3 / 4);
 }
 
 TEST_F(PatternListTest, LookupReadsALongListInPages_AlsoIfItIsCached) {
