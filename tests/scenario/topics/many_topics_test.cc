@@ -12,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/subscription_box.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/subscriber.h"
 #include "tests/sanitized.h"
 #include "tests/scenario/checked_simulation.h"
