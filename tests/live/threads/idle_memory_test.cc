@@ -1,16 +1,14 @@
 // The memory of an idle connection after a burst.
 #include <gtest/gtest.h>
-#include <malloc.h>
 
 #include <string>
 
+#include "tests/heap_bytes.h"
 #include "tests/live/default_pair.h"
 #include "tests/live/embedding_kit.h"
 
 namespace grid::live {
 namespace {
-
-size_t HeapBytes() { return mallinfo2().uordblks + mallinfo2().hblkhd; }
 
 TEST(IdleMemory, ConnectionReturnsItsReceiveBufferAndGoesOn) {
   constexpr HandlerId kDiscard{9};

@@ -1,6 +1,5 @@
 // Actors that return without a call.
 #include <gtest/gtest.h>
-#include <malloc.h>
 
 #include <algorithm>
 #include <chrono>
@@ -17,6 +16,7 @@
 #include "grid/actor/kind_factory.h"
 #include "grid/sleep.h"
 #include "grid/testing/simulation.h"
+#include "tests/heap_bytes.h"
 #include "tests/sanitized.h"
 #include "tests/scenario/run_seeds.h"
 
@@ -316,10 +316,9 @@ TEST(RevivalTest, ActorsThatEndedWhileTheirFormerHostWasPausedStayDown) {
 
 // Returns the growth of the whole cluster's heap, in bytes for each twin.
 int64_t AddManyTwins(Fleet& fleet) {
-  const auto heap = [] { return static_cast<int64_t>(mallinfo2().uordblks + mallinfo2().hblkhd); };
-  const int64_t before = heap();
+  const auto before = static_cast<int64_t>(HeapBytes());
   for (int batch = 0; batch < (kSanitized ? 2 : 20); ++batch) fleet.Add(500);
-  return (heap() - before) / std::ssize(fleet.wanted);
+  return (static_cast<int64_t>(HeapBytes()) - before) / std::ssize(fleet.wanted);
 }
 
 // With GRID_MEASURE_MEMORY=1, it also prints the memory that Kind::revive needs.

@@ -1,7 +1,6 @@
 // How a node gets its list of patterns: in pages from etcd, and despite refusals.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <malloc.h>
 
 #include <algorithm>
 #include <boost/json/serialize.hpp>
@@ -19,6 +18,7 @@
 #include "grid/directory/internal/etcd/etcd_keys.h"
 #include "grid/loop/alarms.h"
 #include "grid/testing/capture_log.h"
+#include "tests/heap_bytes.h"
 #include "tests/unit/actor/recipients_fixture.h"
 
 namespace grid::internal {
@@ -205,8 +205,7 @@ TEST_F(PatternListTest, WatchKeepsNoJsonOfEarlierPages) {
   UseEtcd();
   etcd_->bytes_per_ms = 400;
   for (auto& [key, value] : etcd_->table) value.append(kPadding, ' ');
-  const auto heap = [] { return mallinfo2().uordblks + mallinfo2().hblkhd; };
-  const size_t before = heap();
+  const size_t before = HeapBytes();
   Watcher watcher = At("self").Watch(Selector::Under(*Path::Parse(kPatternsPath))).value();
   testing::Probe<absl::StatusOr<WatchEvent>> event("Next");
   watcher.Next(event.Handler());
@@ -214,7 +213,7 @@ TEST_F(PatternListTest, WatchKeepsNoJsonOfEarlierPages) {
   RunFor(seconds(3));
   ASSERT_FALSE(event.done());
   size_t peak = before;
-  for (; !event.done(); RunFor(milliseconds(100))) peak = std::max(peak, heap());
+  for (; !event.done(); RunFor(milliseconds(100))) peak = std::max(peak, HeapBytes());
   EXPECT_EQ(event.value().value().entries.size(), kPatterns);
   EXPECT_LT(peak - before, kPatterns * kPadding * 3 / 4);
 }
