@@ -168,6 +168,9 @@ class ReceiveWindow {
     ++size_messages_;
     ++due_messages_;
   }
+  bool all_read() const {
+    return left_messages_ + due_messages_ == size_messages_ && unread_bytes() == 0;
+  }
   uint64_t unread_bytes() const {
     return static_cast<uint64_t>(size_bytes_ - left_bytes_ - due_bytes_);
   }

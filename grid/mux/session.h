@@ -297,6 +297,8 @@ class Session {
   // The program has read `messages` messages, `bytes` of payload together. Gives the peer credit
   // for others, sooner or later.
   void Consumed(StreamMux* mux, uint32_t messages, size_t bytes, TimePoint now);
+  // Caller's end: asks for StreamSink::OnReadReceipt. A peer may ignore the request.
+  void RequestReadReceipt(StreamMux* mux);
   // How much more the program may read before a call of Consumed would send credit. `read` is the
   // amount that it has already read, and that has not been passed to Consumed yet.
   Credits UntilGrant(const StreamMux& mux, Credits read) const {
@@ -629,6 +631,7 @@ class Session {
   void SendGrant(StreamMux* mux, Op op, uint8_t flags, PayloadRef payload,
                  const Compressed& compressed = {});
   static void AddWindow(const ReceiveWindow& window, ExtensionFields* fields);
+  void SendReceiptIfDue(StreamMux* mux);
   void ReleaseWindow(StreamMux& mux);
   void MeasureRoundTrip();
 

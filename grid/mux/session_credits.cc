@@ -14,9 +14,31 @@ void Session::OnUnblock(const Message& message, StreamMux* mux) {
   if (mux == nullptr) return counters_.Count(Drop::kLateStreamMessage);
   if (!CheckSequence(message, mux)) return;
   if (config_.extensions.credits == 0) return TakeCredits(mux, {.messages = 1});
-  if (inbound_.fields.window_messages != 0 && mux->side == StreamMux::Side::kCaller)
+  const Credits grant{inbound_.fields.grant_messages, inbound_.fields.grant_bytes};
+  const bool requests = inbound_.fields.window_messages != 0;
+  const bool caller = mux->side == StreamMux::Side::kCaller;
+  if (requests && caller) {
     GrantLastCredit(mux, inbound_.fields.window_bytes);
-  TakeCredits(mux, {inbound_.fields.grant_messages, inbound_.fields.grant_bytes});
+  } else if (requests) {
+    mux->awaits_receipt = true;
+    SendReceiptIfDue(mux);
+  } else if (caller && mux->sent_eof && grant.messages == 0 && grant.bytes == 0 &&
+             std::exchange(mux->awaits_receipt, false)) {
+    return mux->sink->OnReadReceipt();
+  }
+  TakeCredits(mux, grant);
+}
+
+void Session::RequestReadReceipt(StreamMux* mux) {
+  if (ended_ || config_.extensions.credits == 0 || std::exchange(mux->awaits_receipt, true)) return;
+  ExtensionFields request{.window_messages = 1};
+  SendStreamOp(mux, Op::kUnblockSrvMux, 0, {}, {}, &request);
+}
+
+void Session::SendReceiptIfDue(StreamMux* mux) {
+  if (!mux->awaits_receipt || !mux->received_eof || !mux->receive.all_read()) return;
+  mux->awaits_receipt = false;
+  if (!ended_ && !mux->over && !mux->finishing) SendStreamOp(mux, Op::kUnblockClMux, 0, {});
 }
 
 void Session::RequestLastCredit(StreamMux* mux, size_t bytes) {
@@ -91,6 +113,7 @@ void Session::ResumeWaiters() {
 void Session::Consumed(StreamMux* mux, uint32_t messages, size_t bytes, TimePoint now) {
   mux->receive.Consume(messages, bytes);
   held_.Release(mux->unread, bytes);
+  SendReceiptIfDue(mux);
   if (ended_ || mux->over || mux->received_eof || mux->finishing) return;
   const Op op = mux->side == StreamMux::Side::kCaller ? Op::kUnblockSrvMux : Op::kUnblockClMux;
   if (config_.extensions.credits != 0) {

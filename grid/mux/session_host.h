@@ -38,6 +38,8 @@ class StreamSink {
   virtual void OnEof() = 0;
   // Send may succeed again after it returned kNoCredit.
   virtual void OnSendable() = 0;
+  // Caller's end, after Session::RequestReadReceipt: the handler has read the whole input.
+  virtual void OnReadReceipt() {}
   // The serving host has begun to drain: the stream goes on, but should end soon. It may be repeated.
   virtual void OnDraining() {}
   // The stream is over; no data follows. Caller's end: OK when the peer ended it without

@@ -297,6 +297,7 @@ void Session::OnStreamData(const Message& message, StreamMux* mux) {
   if (caller) return EndCallerStream(mux, absl::OkStatus());
   if (mux->received_eof) return;
   mux->received_eof = true;
+  SendReceiptIfDue(mux);
   mux->sink->OnEof();
 }
 

@@ -75,6 +75,7 @@ struct StreamMux {
   bool received_eof = false;               // handler's end: the caller sends nothing more
   bool wants_credit = false;               // Send returned kNoCredit: OnSendable is due
   bool last_credit_requested = false;      // by the handler's end
+  bool awaits_receipt = false;             // the caller has requested a read receipt
   bool waits_for_output = false;           // it is among the session's output_waiters_
   bool reads_pieces = false;               // large messages are given to the sink as they come
   bool peer_reads_pieces = false;          // so does the other end

@@ -300,11 +300,16 @@ void QuorumUpload::LetTrail(size_t index, TimePoint now) {
       .since = now};
   target.trailing =
       context().trailing.Add(target.name, stream, IfAlive(this, &QuorumUpload::Evict, index), due_);
+  due_.emplace_back([this, &target, index] {
+    target.stream->AfterInputIsRead(IfAlive(this, &QuorumUpload::OnInputRead, index));
+  });
 }
 
 void QuorumUpload::WarnIfFailed(const RawPeerResult& result) {
-  if (on_result_ != nullptr || terms_.cancels_rest) return;
-  due_.emplace_back([this, &target = targets_[result.index], status = result.response.status()] {
+  const absl::Status& status = result.response.status();
+  const bool cancelled_here = absl::IsCancelled(status) && !IsRemote(status);
+  if (on_result_ != nullptr || terms_.cancels_rest || cancelled_here) return;
+  due_.emplace_back([this, &target = targets_[result.index], status] {
     WarnOfMissedWrite(*target.peer, target.name, terms_.handler, "OpenQuorum", status);
   });
 }
@@ -400,6 +405,11 @@ void QuorumUpload::OnWritten(size_t index, size_t bytes, const absl::Status& sta
   if (!status.ok()) Drop(index, status);
   rules_.OnWritten(index, bytes);
   Leave(std::move(lock));
+}
+
+void QuorumUpload::OnInputRead(size_t index) {
+  const Lock lock(mutex_);
+  context().trailing.OnRead(targets_[index].name, targets_[index].trailing, rules_.largest(index));
 }
 
 void QuorumUpload::OnTick() {

@@ -103,6 +103,7 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
   void OnEnded(size_t index, const absl::Status& end) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   absl::StatusOr<Buffer> ResultOf(Target& target, const absl::Status& end) const;
   void OnWritten(size_t index, size_t bytes, const absl::Status& status);
+  void OnInputRead(size_t index);
   void OnTick();
   void Evict(size_t index);
   void OnRestExpired();

@@ -125,6 +125,14 @@ void StreamEnd::Observe(std::shared_ptr<StreamObserver> observer) {
   if (end.has_value()) observer->OnEnded(*end, draining());
 }
 
+void StreamEnd::AfterInputIsRead(absl::AnyInvocable<void()> read) {
+  Run([read = std::move(read)](StreamEnd& self, Session* session, StreamMux* mux) mutable {
+    if (mux == nullptr) return;
+    self.on_input_read_ = std::move(read);
+    session->RequestReadReceipt(mux);
+  });
+}
+
 void StreamEnd::Open(const std::shared_ptr<Link>& link, const OutgoingStream& out) {
   {
     std::lock_guard lock(mutex_);

@@ -85,6 +85,9 @@ class StreamEnd final : public StreamBackend,
   }
   // Caller's end, at most once. It also reports what has happened already. Any thread.
   void Observe(std::shared_ptr<StreamObserver> observer);
+  // Caller's end, at most once: calls `read` on the loop's thread once the handler has read all messages
+  // up to the half-close. A peer of release 0.11 does not report that. Any thread.
+  void AfterInputIsRead(absl::AnyInvocable<void()> read);
   // Caller's end: whether the session has got all messages and the half-close. Any thread.
   bool half_closed() const { return half_closed_.load(std::memory_order_acquire); }
 
@@ -145,6 +148,7 @@ class StreamEnd final : public StreamBackend,
   void OnPiece(BytesView payload, bool last) override { Arrive(payload, last); }
   void OnEof() override;
   void OnSendable() override;
+  void OnReadReceipt() override { std::exchange(on_input_read_, nullptr)(); }
   void OnDraining() override;
   void OnEnd(const absl::Status& status) override;
   void OnOutlived() override;
@@ -286,6 +290,7 @@ class StreamEnd final : public StreamBackend,
   std::optional<BlockedWrite> blocked_write_;
   MessageRun unsent_;  // taken from the outbox; comes before blocked_write_
   bool close_after_write_ = false;
+  absl::AnyInvocable<void()> on_input_read_;
   std::optional<absl::Status> finish_after_write_;
   std::weak_ptr<asio::cancellation_signal> coroutine_;  // of the handler
   bool kept_ = false;                                   // a StreamStarter has got the stream

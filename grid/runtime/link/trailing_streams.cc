@@ -11,6 +11,7 @@ namespace grid::internal {
 namespace {
 
 constexpr std::chrono::seconds kRouteHungAfter{2};
+constexpr std::chrono::seconds kCommitHungAfter{10};
 
 }  // namespace
 
@@ -24,7 +25,8 @@ uint64_t TrailingStreams::Add(const std::string& route, const Stream& stream, Ca
   if (of.streams.empty()) of = {.progress = now, .slow_until = of.slow_until};
   of.streams.emplace(++added_, Trailing{stream, std::move(cancel)});
   of.bytes += stream.bytes;
-  const bool narrow = now - of.progress >= kRouteHungAfter;
+  const bool commits = of.streams.begin()->second.read;
+  const bool narrow = now - of.progress >= (commits ? kCommitHungAfter : kRouteHungAfter);
   const size_t most_bytes = limits_.max_buffered_bytes / (narrow ? 16 : 4);
   const size_t most_streams =
       std::min<size_t>(limits_.max_inflight / 4, narrow ? kMostStreamsIfHung : SIZE_MAX);
@@ -52,6 +54,20 @@ TrailingStreams::Streams::iterator TrailingStreams::ChooseVictim(Route& route,
   const auto previous = std::prev(newest);
   const bool probes = newest->first == added_ && now - previous->second.since >= kRouteHungAfter;
   return probes ? previous : newest;
+}
+
+void TrailingStreams::OnRead(const std::string& route, uint64_t number, size_t largest) {
+  std::lock_guard lock(mutex_);
+  const auto of = routes_.find(route);
+  if (of == routes_.end()) return;
+  const auto found = of->second.streams.find(number);
+  if (found == of->second.streams.end()) return;
+  Trailing& stream = found->second;
+  stream.read = stream.delivered = true;
+  // Charge a part of one message, because a handler whose disk hangs keeps the last one. Those messages
+  // then stay within max_buffered_bytes.
+  const size_t charge = std::min(stream.bytes, largest / 4);
+  Deduct(of->second.bytes, std::exchange(stream.bytes, charge) - charge);
 }
 
 void TrailingStreams::OnEnded(const std::string& route, uint64_t number, bool succeeded,

@@ -4,7 +4,10 @@
 //
 // A healthy replica may be the last one in a burst of uploads. So the bounds are wide at first, and
 // narrow while a route completes none of its streams. A slow replica works on all its streams at once,
-// and completes them in bursts. So a route that has proved slow keeps its number of streams. Thread-safe.
+// and completes them in bursts. So a route that has proved slow keeps its number of streams.
+//
+// A replica that has read a whole upload is probably committing it. That stream counts for less, and
+// the bounds narrow later. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_LINK_TRAILING_STREAMS_H_
 #define GRID_GRID_RUNTIME_LINK_TRAILING_STREAMS_H_
 
@@ -40,12 +43,15 @@ class TrailingStreams {
   // Returns the stream's number. Appends the functions of the streams that must be cancelled to `due`.
   uint64_t Add(const std::string& route, const Stream& stream, Cancel cancel,
                std::vector<Cancel>& due);
+  // The replica has read the stream to its end. It may still keep its `largest` message, in bytes.
+  void OnRead(const std::string& route, uint64_t number, size_t largest);
   // For each stream of an upload. `number` is 0 if it was not added.
   void OnEnded(const std::string& route, uint64_t number, bool succeeded, TimePoint now);
 
  private:
   struct Trailing : Stream {
     Cancel cancel;
+    bool read = false;
   };
   using Streams = std::map<uint64_t, Trailing>;
   struct Route {

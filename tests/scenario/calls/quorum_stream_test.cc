@@ -293,6 +293,51 @@ TEST_F(QuorumStreamTest, ReplicaThatCommitsLateGetsAllCopies_AndStandsInWithoutD
   cluster().RunFor(seconds(2));  // its handler must end before the disk does
 }
 
+TEST_F(QuorumStreamTest, ReplicaThatHasReadItsUploadsMayCommitThemLate) {
+  upload_ = upload_kit::UploadWith({});
+  disks_[2].commit = seconds(6);
+  disks_[2].heeds_cancellation = true;
+  Start({.max_buffered_bytes = 1000 * kChunk});
+  size_t objects = 0;
+  for (const auto& [chunks, bytes] : {std::pair{1, kChunk}, {8, kChunk}, {1, 10}}) {
+    for (int i = 0; i < 400; ++i) {
+      const std::string name = std::to_string(objects++);
+      ASSERT_EQ(Put(group_->OpenQuorum(upload_, name).value(), chunks, bytes), absl::OkStatus());
+      cluster().RunFor(milliseconds(10));
+    }
+    cluster().RunFor(seconds(40));
+    EXPECT_EQ(disks_[2].files.size(), objects);
+  }
+}
+
+TEST_F(QuorumStreamTest, UploadsThatAreReadAndNeverCommittedAreBounded) {
+  disks_[2].commit = seconds(50);
+  Start({.max_buffered_bytes = 160 * kChunk});
+  const auto put_for = [&](seconds time) {
+    for (int i = 0; i < time / milliseconds(20); ++i) {
+      ASSERT_EQ(Put(group_->OpenQuorum(upload_, "a").value(), 1), absl::OkStatus());
+      cluster().RunFor(milliseconds(20));
+    }
+  };
+  put_for(seconds(5));
+  EXPECT_LE(OpenStreams(), 160u);
+  put_for(seconds(6));
+  EXPECT_LE(OpenStreams(), 160 / 4u);
+  cluster().RunFor(seconds(60));
+}
+
+TEST_F(QuorumStreamTest, WarningNamesAReplicaThatFailsWithAnyCode) {
+  disks_[2].fault = Fault::kFails;
+  Start();
+  size_t warnings = 0;
+  for (const absl::StatusCode code : {absl::StatusCode::kNotFound, absl::StatusCode::kCancelled}) {
+    disks_[2].failure = absl::Status(code, "the bucket is missing");
+    ASSERT_EQ(Put(group_->OpenQuorum(upload_, "a").value(), 1), absl::OkStatus());
+    cluster().RunFor(minutes(2));
+    EXPECT_EQ(cluster().log(0).Count("(upload): the bucket is missing"), ++warnings);
+  }
+}
+
 TEST_F(QuorumStreamTest, ReplicaWithStuckStreamsStandsInAtOnce) {
   disks_[2].fault = Fault::kHangs;
   Start({.max_inflight = 16});

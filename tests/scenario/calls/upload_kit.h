@@ -32,7 +32,7 @@ struct Disk {
     std::vector<int> file;
     for (;;) {
       if (file.size() == fault_after) {
-        if (fault == Fault::kFails) co_return absl::DataLossError("bad sector");
+        if (fault == Fault::kFails) co_return failure;
         if (fault == Fault::kReturnsEarly) co_return absl::OkStatus();
         while (fault == Fault::kHangs && !context.cancelled()) {
           const absl::Status slept = co_await Sleep(std::chrono::seconds(1));
@@ -50,6 +50,7 @@ struct Disk {
     }
     if (fault == Fault::kFailsToCommit) co_return absl::InternalError("fsync has failed");
     if (commit != Duration(0)) (co_await Sleep(commit)).IgnoreError();
+    if (heeds_cancellation && context.cancelled()) co_return absl::CancelledError("not committed");
     files[name] = file;
     if (fault == Fault::kNoResult) co_return absl::OkStatus();
     if (fault == Fault::kTwoResults) (co_await stream.Write(size_t{0})).IgnoreError();
@@ -67,7 +68,9 @@ struct Disk {
   }
 
   Duration per_chunk{0};
-  Duration commit{0};  // a cancellation does not undo a commit that has begun
+  Duration commit{0};
+  bool heeds_cancellation = false;  // otherwise a commit that has begun is not undone
+  absl::Status failure = absl::DataLossError("bad sector");
   Fault fault = Fault::kNone;
   size_t fault_after = 0;                              // chunks
   std::map<std::string, size_t> read = {};             // bytes of each object
