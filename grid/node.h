@@ -171,8 +171,8 @@ class Node {
   }
 
   // Returns a group for plain RPC (peer_group.h) that follows the members that pass `filter`, this
-  // node included; see MemberGroup. Call it after Start, and keep the result. A default quorum is a majority
-  // of the live members. Without a filter, a warning says when that is none of the configured members.
+  // node included; see MemberGroup. Call it after Start, and keep the result. A client's first call waits
+  // up to 2 s for the cluster's list of members.
   //
   // Without a directory it also works before Start. The group then has this member and all configured
   // ones, reachable or not, and follows SetMembers. `filter` gets only their names. It runs inside

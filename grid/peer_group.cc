@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/routing/rendezvous.h"
 #include "grid/runtime/group/any_peer_route.h"
+#include "grid/runtime/group/cluster_majority.h"
 #include "grid/runtime/group/enough_connections.h"
 #include "grid/runtime/group/fan_out.h"
 #include "grid/runtime/group/group_call.h"
@@ -78,6 +79,24 @@ absl::Status ResolveQuorumTargets(const internal::GroupRoute& group,
     }
   }
   return status.ok() ? status : NotSent(status);
+}
+
+// `requests` have passed ResolveQuorumTargets. `waits`: the call has wait_for_ready.
+internal::QuorumPeers ChooseQuorumPeers(const internal::GroupRoute& group,
+                                        const internal::QuorumRequests& requests, size_t count,
+                                        bool waits) {
+  const std::string* const path = group.subroute.get();
+  if (!requests.has_targets) {
+    if (count == 0 && group.majority != nullptr)
+      return group.majority->Choose(*group.set, path, waits);
+    return {group.set->All(path, group.view.get()), count, false};
+  }
+  std::vector<ChosenPeer> peers;
+  for (const internal::RawPeerRequest& target : requests.targets) {
+    const internal::GroupView one_peer = {target.peer};
+    peers.push_back(std::move(group.set->All(QuorumTargetPath(target), &one_peer).front()));
+  }
+  return {std::move(peers), count, true};
 }
 
 }  // namespace
@@ -233,7 +252,8 @@ PeerGroup PeerGroup::Subroute(std::string_view path) const {
   whole += path;
   return PeerGroup({.set = to_.set,
                     .subroute = std::make_shared<const std::string>(std::move(whole)),
-                    .view = to_.view});
+                    .view = to_.view,
+                    .majority = to_.majority});
 }
 
 absl::StatusOr<PeerGroup> PeerGroup::View(const std::vector<std::string>& hosts) const {
@@ -265,7 +285,8 @@ AnyPeer PeerGroup::Hedged(Hedge hedge, Routing routing) const {
 std::shared_ptr<internal::FanOut> PeerGroup::StartAll(HandlerId handler, PayloadRef payload,
                                                       const absl::Status& encoded,
                                                       const RequestOptions& options) const {
-  auto calls = std::make_shared<internal::FanOut>(to_.set, to_.subroute.get(), to_.view.get());
+  auto calls =
+      std::make_shared<internal::FanOut>(to_.set, to_.set->All(to_.subroute.get(), to_.view.get()));
   calls->Send(handler, to_.subroute.get(), payload, Unencodable(encoded), options);
   return calls;
 }
@@ -276,13 +297,11 @@ void PeerGroup::StartQuorum(HandlerId handler, internal::QuorumRequests& request
                             internal::RawQuorumCompletion completion) const {
   absl::Status refusal = ResolveQuorumTargets(to_, requests.targets);
   refusal.Update(Unencodable(requests.encoded));
+  auto [peers, size] = ChooseQuorumPeers(to_, requests, quorum.count, options.wait_for_ready);
   const auto calls =
-      requests.has_targets
-          ? std::make_shared<internal::FanOut>(to_.set, requests.targets)
-          : std::make_shared<internal::FanOut>(to_.set, to_.subroute.get(), to_.view.get());
-  if (quorum.count == 0 && !requests.has_targets && to_.view == nullptr) calls->WarnIfMinority();
+      std::make_shared<internal::FanOut>(to_.set, std::move(peers), requests.targets);
   const bool cancel_rest = quorum.rest == QuorumOptions::Rest::kCancel;
-  if (!calls->AwaitQuorum(quorum.count, cancel_rest, std::move(refusal), std::move(on_result),
+  if (!calls->AwaitQuorum(std::move(size), cancel_rest, std::move(refusal), std::move(on_result),
                           std::move(completion))) {
     return;
   }
@@ -301,20 +320,16 @@ absl::StatusOr<internal::UploadHandle> PeerGroup::StartUpload(
         absl::InvalidArgumentError("an upload to a quorum can't have an idle_timeout: set its "
                                    "timeout, or use WithTimeout around Write and Finish")));
   }
-  internal::GroupView hosts;
-  for (const internal::RawPeerRequest& target : requests.targets) hosts.push_back(target.peer);
-  const std::vector<ChosenPeer> peers =
-      to_.set->All(to_.subroute.get(), requests.has_targets ? &hosts : to_.view.get());
+  const auto [peers, size] = ChooseQuorumPeers(to_, requests, quorum.count, options.wait_for_ready);
   for (size_t i = requests.targets.size(); i < peers.size(); ++i) {
     requests.targets.push_back(
         {peers[i].member().host, to_.subroute != nullptr ? *to_.subroute : ""});
   }
   const internal::QuorumUpload::Terms terms{
       .handler = handler,
-      .size = {quorum.count, peers.size(), requests.has_targets},
+      .size = size,
       .max_backlog = internal::UploadRules::BacklogFor(options.window, quorum.max_backlog_bytes),
       .cancels_rest = quorum.rest == QuorumOptions::Rest::kCancel,
-      .checks_majority = quorum.count == 0 && !requests.has_targets && to_.view == nullptr,
       .needs_result = needs_result};
   refusal.Update(terms.size.Check());
   const auto upload =

@@ -52,6 +52,7 @@ class QuorumStream;
 
 namespace internal {
 
+class ClusterMajority;
 class FanOut;
 class PeerSet;
 class QuorumUpload;
@@ -64,6 +65,7 @@ struct GroupRoute {
   std::shared_ptr<PeerSet> set;
   std::shared_ptr<const std::string> subroute = {};           // null: none
   std::shared_ptr<const std::vector<std::string>> view = {};  // null: all peers of the set
+  std::shared_ptr<const ClusterMajority> majority = {};       // null: that of the peers
 };
 
 // Is called with each peer's result of a quorum; may be null.
@@ -95,7 +97,7 @@ struct QuorumOptions {
     kCancel,
   };
 
-  size_t count = 0;  // peers or targets that must succeed; 0: a majority
+  size_t count = 0;  // peers or targets that must succeed; 0: a majority (see also MemberGroup)
   Rest rest = Rest::kFinish;
   // For uploads: a write waits while this many bytes and one more message wait for a target. 0: the
   // largest size of the handler's StreamWindow. With less, a healthy target with a smaller window may look like a straggler.

@@ -4,15 +4,13 @@
 //     return member.Attribute("role") == "storage";
 //   });
 //
-// The group has the members that are not down, including our own. A member that is suspect or
-// leaving stays in it, so a partition does not shrink a majority at once. A member that is down
-// does leave, so data that needs a fixed quorum needs QuorumOptions::count or a fixed list.
+// The group's peers are the members that are not down, including our own. A default quorum also counts
+// the absent ones (MembershipView::absent), and includes a majority of the listed ones. Without such a
+// list it fails with kUnavailable, and needs QuorumOptions::count.
 #ifndef GRID_GRID_MEMBERSHIP_MEMBER_GROUP_H_
 #define GRID_GRID_MEMBERSHIP_MEMBER_GROUP_H_
 
-#include <atomic>
 #include <functional>
-#include <memory>
 
 #include "absl/status/statusor.h"
 #include "grid/manager.h"
@@ -22,7 +20,8 @@
 namespace grid {
 
 // Runs on the membership's thread, for each member whenever the view changes. It must not block. If
-// it throws, the member is left out. Empty: all members.
+// it throws, the member is left out. To count a majority, it also gets members that are not up, as if
+// they were. Empty: all members.
 using MemberFilter = std::function<bool(const Member&)>;
 
 // The group uses one watch of `members` until its last handle is destroyed, so make it once and
@@ -31,9 +30,11 @@ absl::StatusOr<PeerGroup> MemberGroup(Manager& manager, Membership& members,
                                       MemberFilter filter = {});
 
 namespace internal {
-// The same for Node::Group, whose quorums are compared with the number of `configured` members.
+template <typename Configured>
 absl::StatusOr<PeerGroup> MemberGroupOf(Manager& manager, Membership& members, MemberFilter filter,
-                                        std::shared_ptr<const std::atomic<size_t>> configured);
+                                        const Configured&) {
+  return MemberGroup(manager, members, filter);
+}
 }  // namespace internal
 
 }  // namespace grid

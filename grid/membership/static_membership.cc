@@ -14,13 +14,23 @@ namespace {
 
 using internal::PublishedView;
 
+MembershipView ViewOfList(std::vector<Member> members) {
+  MembershipView view{.members = std::move(members)};
+  for (const Member& member : view.members) {
+    if (member.client) continue;
+    view.listed.push_back(member.name);
+    if (member.state == MemberState::kDown) view.absent.push_back(member);
+  }
+  return view;
+}
+
 class StaticMembership final : public Membership {
  public:
   explicit StaticMembership(StaticMembershipOptions options)
       : self_(std::move(options.self)),
         board_(std::make_shared<PublishedView>(*options.io, options.max_watches)) {
     // Nobody watches yet, so this needs no thread.
-    board_->Publish(std::move(options.members));
+    board_->Publish(ViewOfList(std::move(options.members)));
   }
   ~StaticMembership() override {
     PostTo(board_->io(),
@@ -75,7 +85,7 @@ class StaticMembership final : public Membership {
       absl::Status status = own == members.end() || own->client
                                 ? absl::FailedPreconditionError("a client is not a member")
                                 : change(*own);
-      if (status.ok()) board->Publish(std::move(members));
+      if (status.ok()) board->Publish(ViewOfList(std::move(members)));
       completion.Complete(&board->io(), std::move(status));
     });
   }

@@ -39,6 +39,10 @@ absl::Status CheckMayJoin(const ManagerCore& core, const Caller& caller, const s
                    " as a member, those of an operator, or an access rule that allows join"));
 }
 
+std::vector<std::string> ListOf(const Description& cluster) {
+  return cluster.unlisted ? std::vector<std::string>() : cluster.seeds;
+}
+
 absl::Status VotersNeeded(const std::string& seed) {
   return absl::InvalidArgumentError(absl::StrCat(
       "NodeOptions::members ", seed,
@@ -204,6 +208,12 @@ void ClusterDiscovery::Leave(std::function<void()> done) {
   });
 }
 
+void ClusterDiscovery::FollowList() {
+  gate_->PostTo(weak_from_this(), [](ClusterDiscovery& self) {
+    if (self.client_ && !std::exchange(self.follows_, true)) self.Poll();
+  });
+}
+
 ClusterLists ClusterDiscovery::lists() const {
   std::lock_guard lock(mutex_);
   return lists_;
@@ -230,7 +240,7 @@ absl::StatusOr<Description> ClusterDiscovery::Describe(const DescribeRequest& re
   }
   ClusterLists known = lists();
   return Description{self_, std::move(known.seeds), std::move(known.voters),
-                     knowledge_->OwnClaim().id};
+                     knowledge_->OwnClaim().id, known.listed.has_value() && known.listed->empty()};
 }
 
 void ClusterDiscovery::OnPeerEvent(const PeerEvent& event) {
@@ -250,7 +260,7 @@ void ClusterDiscovery::OnView(const absl::StatusOr<MembershipWatcher::ViewPtr>& 
     if (member.state != MemberState::kDown) live_.push_back(member.name);
   }
   knowledge_->SetMembers(std::move(members));
-  if (!aliases_.empty()) PollSoon();
+  if (!aliases_.empty() || (follows_ && !learned_list_.has_value())) PollSoon();
   views_.Next(IfAlive(this, &ClusterDiscovery::OnView));
 }
 
@@ -265,13 +275,13 @@ void ClusterDiscovery::Poll() {
   if (joined_ != nullptr && joined_()) outside_since_ = now;
   std::erase_if(admitted_, [now](const auto& node) { return node.second <= now; });
   if (!client_) CheckNames(now);
-  if (client_ && elects_) FollowVoters(now);
+  if (follows_) FollowCluster(now);
   if (joiner_ != nullptr) joiner_->Poll(now);
   if (!leaving_) UpdateSources(now);
   Publish();
   // A list of names that are all confirmed needs no more work.
   const bool settled = sources_.empty() && joiner_ == nullptr && allow_join_.empty() &&
-                       (client_ ? !elects_ : confirmed_.size() + 1 == configured_.members.size());
+                       (client_ ? !follows_ : confirmed_.size() + 1 == configured_.members.size());
   if (settled || !timer_.has_value()) return;
   next_poll_ = std::min(next_poll_, now + kPollInterval);
   timer_->Set(next_poll_);
@@ -295,7 +305,7 @@ void ClusterDiscovery::UpdateSources(TimePoint now) {
   }
 }
 
-void ClusterDiscovery::FollowVoters(TimePoint now) {
+void ClusterDiscovery::FollowCluster(TimePoint now) {
   if (now < follow_at_) return;
   // Only the response of a voter keeps us to the cluster's id. Any member knows who the voters are.
   for (const std::vector<std::string>& hosts : {knowledge_->LearnedVoters(), live_}) {
@@ -303,15 +313,19 @@ void ClusterDiscovery::FollowVoters(TimePoint now) {
       const Connection member = PeerAccess(manager_).To(hosts[++follow_turn_ % hosts.size()]);
       if (member.state() != ConnectionState::kConnected) continue;
       follow_at_ = now + kFollowInterval;
-      return AskToDescribe(
-          member, {}, gate_,
-          [knowledge = knowledge_,
-           host = member.host()](const absl::StatusOr<Description>& response) {
-            if (!response.ok()) return;
-            knowledge->Admit(host, response->member, response->claim()).IgnoreError();
-          });
+      return AskToDescribe(member, {}, gate_,
+                           IfAlive(this, &ClusterDiscovery::OnDescribed, member.host()));
     }
   }
+}
+
+void ClusterDiscovery::OnDescribed(const std::string& host,
+                                   const absl::StatusOr<Description>& response) {
+  if (!response.ok()) return;
+  if (elects_ && !knowledge_->Admit(host, response->member, response->claim()).ok()) return;
+  // A member that is still joining has no seeds.
+  if (!response->seeds.empty()) learned_list_ = ListOf(*response);
+  Publish();
 }
 
 void ClusterDiscovery::CheckNames(TimePoint now) {
@@ -388,6 +402,7 @@ ClusterLists ClusterDiscovery::Derive() const {
     const Description& cluster = joiner_->cluster();
     lists.voters = cluster.voters;
     lists.seeds = cluster.seeds;
+    if (!cluster.seeds.empty()) lists.listed = ListOf(cluster);
     if (!cluster.member.empty()) lists.contacts.push_back(cluster.member);
     lists.fault = joiner_->status();
     return lists;
@@ -397,9 +412,15 @@ ClusterLists ClusterDiscovery::Derive() const {
     const bool votes = std::count(configured_.voters.begin(), configured_.voters.end(), member) > 0;
     if (votes || !sources_.contains(member)) named.push_back(member);
   }
+  // Do not use a client's own list, because it may be short or have other names for the members.
+  lists.listed = learned_list_;
   if (!client_) {
     lists.configured.insert(named.begin(), named.end());
     lists.configured.insert(configured_.voters.begin(), configured_.voters.end());
+    // Members without a list find each other in etcd, which is discovery too.
+    const bool discovers = !sources_.empty() || !configured_.sources.empty() ||
+                           (!elects_ && named.size() == 1 && allow_join_.empty());
+    lists.listed = discovers ? std::vector<std::string>() : named;
   }
   std::set<std::string> found = AddDiscovered(lists);
   // DNS may show each side of a partition only itself, so named members make better seeds.

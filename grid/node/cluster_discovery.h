@@ -44,6 +44,8 @@ struct ClusterLists {
   std::string zone = {};                              // this node's, by a source of discovery
   std::map<std::string, std::string> addresses = {};  // at which to dial the discovered members
   std::set<std::string> configured = {};  // the members and voters that a member's options name
+  // See MembershipView::listed. Nothing until a joining node or a client has learned it from a member.
+  std::optional<std::vector<std::string>> listed = {};
 
   friend bool operator==(const ClusterLists&, const ClusterLists&) = default;
 };
@@ -66,6 +68,8 @@ class ClusterDiscovery final : public std::enable_shared_from_this<ClusterDiscov
   absl::Status Reconfigure(const NodeOptions& options);
   // Calls Discovery::Leave of all sources, and then `done` on the thread of `io`.
   void Leave(std::function<void()> done);
+  // Lets a client learn ClusterLists::listed from now on. With a hosted directory it does so anyway.
+  void FollowList();
   ClusterLists lists() const;
   ClusterKnowledge& knowledge() const { return *knowledge_; }
 
@@ -92,8 +96,9 @@ class ClusterDiscovery final : public std::enable_shared_from_this<ClusterDiscov
   // Events that come together share one poll.
   void PollSoon();
   void Poll();
-  // For a client: asks a member for the voters and the cluster's id, which may change.
-  void FollowVoters(TimePoint now);
+  // For a client: asks a member for the list, the voters and the cluster's id, which may change.
+  void FollowCluster(TimePoint now);
+  void OnDescribed(const std::string& host, const absl::StatusOr<Description>& response);
   // Asks each named member for its name once. A seed that responds as another is a DNS name.
   void CheckNames(TimePoint now);
   void OnName(const std::string& seed, const absl::StatusOr<Description>& response);
@@ -128,6 +133,8 @@ class ClusterDiscovery final : public std::enable_shared_from_this<ClusterDiscov
   std::vector<std::string> live_;  // the members of the last view that are not down
   TimePoint follow_at_ = TimePoint::min();
   size_t follow_turn_ = 0;
+  bool follows_ = client_ && elects_;
+  std::optional<std::vector<std::string>> learned_list_;  // of a client
   Configured configured_;
   MemberLinks links_;
   std::set<std::string> asking_, confirmed_;    // of the named members

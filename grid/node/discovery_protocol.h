@@ -28,8 +28,9 @@ struct Description {
   std::string member = {};  // the responder's name
   std::vector<std::string> seeds = {};
   std::vector<std::string> voters = {};
-  uint64_t cluster = 0;  // ClusterClaim::id
-  MSGPACK_DEFINE_MAP(member, seeds, voters, cluster);
+  uint64_t cluster = 0;   // ClusterClaim::id
+  bool unlisted = false;  // the cluster has no fixed list, so `seeds` may be any part of it
+  MSGPACK_DEFINE_MAP(member, seeds, voters, cluster, unlisted);
 };
 
 inline constexpr SingleHandler<DescribeRequest, Description> kDescribe{reserved::kDescribeCluster};

@@ -226,6 +226,10 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
                                          options_.lease);
   if (!members.ok()) return members.status();
   members_ = *std::move(members);
+  const auto set_listed = [this](const ClusterLists& lists) {
+    members_->gossip().SetListed(lists.listed.value_or(std::vector<std::string>()));
+  };
+  set_listed(discovery_->lists());
   if (election_ != nullptr) {
     // Not all peers: the program may have added some that belong to another cluster.
     election_->AlsoAsk([weak = std::weak_ptr(members_)] { return LiveMembers(weak.lock().get()); });
@@ -256,10 +260,11 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
   if (!views.ok()) return views.status();
   const auto joined = [this] { return directory().Stats().ready != 0; };
   absl::Status served =
-      discovery_->Start(*std::move(views), joined, [this](const ClusterLists& lists) {
+      discovery_->Start(*std::move(views), joined, [this, set_listed](const ClusterLists& lists) {
         if (election_ != nullptr) election_->SetLists(lists.election, lists.open);
         // ClusterDiscovery has checked the names.
         members_->gossip().SetSeeds(lists.seeds, lists.contacts).IgnoreError();
+        set_listed(lists);
         if (!options_.zone.empty() || lists.zone.empty() ||
             std::exchange(zone_, lists.zone) == lists.zone)
           return;

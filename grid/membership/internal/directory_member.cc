@@ -274,7 +274,7 @@ void DirectoryMember::Publish(bool changed) {
   stats_[&MembershipStats::members] = table_.size();
   stats_[&MembershipStats::suspected] = table_.suspected();
   stats_[&MembershipStats::member_limit] = table_.limit_reached();
-  if (publishes) board_->Publish(table_.Members());
+  if (publishes) board_->Publish({.members = table_.Members()});
 }
 
 // --- Declaring an incarnation down ---

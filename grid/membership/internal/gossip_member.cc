@@ -115,6 +115,11 @@ void GossipMember::SetSeeds(std::vector<std::string> seeds, std::vector<std::str
   });
 }
 
+void GossipMember::SetListed(const std::vector<std::string>& names) {
+  host_->Use([&](Gossip& gossip) { gossip.roster().SetListed(names); });
+  PostUpdate();
+}
+
 std::vector<std::string> GossipMember::Unreachable() const {
   return host_->Use([](Gossip& gossip) { return gossip.Unreachable(); });
 }
@@ -277,7 +282,7 @@ void GossipMember::Update() {
   if (timer_ == nullptr) return;
   // A program may call a member as soon as it is in the view.
   UpdatePeers();
-  std::optional<std::vector<Member>> members;
+  std::optional<MembershipView> next;
   bool majority = true, values = false, alone = false, left = false;
   uint64_t heard = 0, renounced = 0;
   host_->Use([&](Gossip& gossip) {
@@ -286,7 +291,7 @@ void GossipMember::Update() {
     const bool view = gossip.joined() && view_number_ != roster.view_number();
     if (view) {
       view_number_ = roster.view_number();
-      members = roster.View();
+      next = roster.ViewWithAbsent();
     }
     values = std::exchange(values_number_, roster.values_number()) != values_number_;
     if (!waiters_.empty()) heard = roster.heard();
@@ -304,10 +309,13 @@ void GossipMember::Update() {
     options_.log->Log(LogLevel::kInfo, "membership: this node has left the cluster");
   }
   const auto last = board_->View();
-  const bool news = members.has_value() && (*members != last->members || last->number == 0);
-  if (news || (last->number != 0 && majority != last->majority)) {
-    board_->Publish(news ? *std::move(members) : last->members, majority);
+  if (!next.has_value() && last->number != 0 && majority != last->majority) next = *last;
+  if (next.has_value()) {
+    next->number = last->number;
+    next->majority = majority;
   }
+  const bool news = next.has_value() && (last->number == 0 || *next != *last);
+  if (news) board_->Publish(*std::move(next));
   if (news || values) values_->Deliver();
 
   std::vector<Waiter> done;

@@ -50,11 +50,11 @@ std::vector<std::shared_ptr<PublishedView::ViewWatch>> PublishedView::Watches() 
   return watches;
 }
 
-void PublishedView::Publish(std::vector<Member> members, bool majority) {
+void PublishedView::Publish(MembershipView view) {
   {
     std::lock_guard lock(mutex_);
-    view_ = std::make_shared<const MembershipView>(MembershipView{
-        .number = view_->number + 1, .members = std::move(members), .majority = majority});
+    view.number = view_->number + 1;
+    view_ = std::make_shared<const MembershipView>(std::move(view));
   }
   for (const auto& watch : Watches()) watch->Deliver();
 }

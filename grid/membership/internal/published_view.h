@@ -42,8 +42,8 @@ class PublishedView final : public std::enable_shared_from_this<PublishedView> {
 
   // --- The membership's thread ---
 
-  // `members`: by name, each once.
-  void Publish(std::vector<Member> members, bool majority = true);
+  // Sets the view's number.
+  void Publish(MembershipView view);
   // Ends every watch with `why`, which must not be OK.
   void End(const absl::Status& why);
 

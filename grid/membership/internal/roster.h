@@ -92,6 +92,9 @@ struct Known {
   bool elsewhere = false;   // it is in the last list of SetOthers, and not down
   bool has_left = false;    // it is down by its own word
   bool forgotten = false;   // it has been down for long
+  bool described = false;   // `member` has the attributes that it has published
+  bool missed = false;      // it has failed, and no newcomer has taken its place
+  bool retired = false;     // this incarnation was taken off the cluster's list
   Duration since{0};        // of the time that has passed for us: when its standing last changed
   Contact contact;
 
@@ -120,6 +123,8 @@ class Roster {
 
   // See GossipMembership::SetSeeds. The names are normalised and distinct.
   void SetSeeds(std::vector<std::string> seeds, const std::vector<std::string>& contacts);
+  // See GossipMembership::SetListed.
+  void SetListed(const std::vector<std::string>& names);
   // `running`: how much time has passed for this member, without that in which it was suspended.
   void SetTime(TimePoint now, Duration running);
   // Nobody answers us: for all that we know the others are suspect.
@@ -171,6 +176,8 @@ class Roster {
     return own_elsewhere_.has_value() && !known.elsewhere;
   }
   std::vector<Member> View() const;  // by name
+  // The same with MembershipView::listed and MembershipView::absent.
+  MembershipView ViewWithAbsent() const;
   // See GossipMembership::Departed.
   std::map<std::string, Duration> Departed() const;
   // To whom there should be connections.
@@ -186,6 +193,9 @@ class Roster {
   const Member* FindOther(const Known& known) const;
   MemberState StateOf(const Known& known) const;
   void SetStanding(Known& known, Fact fact, uint64_t message);
+
+  void ReplaceList(const std::vector<std::string>& names);
+  void TakeVacantPlace(const Known& newcomer);
 
   void HearOfOurselves(const Fact& fact);
   void HearMember(Known& known, Fact fact, uint64_t message);
@@ -208,6 +218,8 @@ class Roster {
 
   FactTable facts_;
   std::map<std::string, Known> known_;
+  std::set<std::string> cluster_list_;  // MembershipView::listed
+  bool list_follows_seeds_ = true;
   std::map<std::string, Member> others_;  // SetOthers
   // Whether we are in that list. Nothing: there was none.
   std::optional<bool> own_elsewhere_;

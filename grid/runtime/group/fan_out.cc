@@ -28,10 +28,15 @@ std::string QuorumTargetName(const std::string& peer, const std::string& subrout
 }
 
 absl::Status QuorumSize::Check() const {
-  if (needed <= all) return absl::OkStatus();
+  if (!is_known) {
+    return NotSent(absl::UnavailableError(
+        "no quorum: this node does not know the cluster's list of members, as with discovery or "
+        "before it has joined, so it can't count a majority: set QuorumOptions::count"));
+  }
+  if (QuorumTally(rule, all).IsQuorum()) return absl::OkStatus();
   return NotSent(absl::UnavailableError(absl::StrCat(
-      "no quorum: ", needed, " responses are needed, but the ", has_targets ? "call" : "group",
-      " has ", all, has_targets ? " targets" : " peers")));
+      "no quorum: ", rule.needed, " responses are needed, but the ", has_targets ? "call" : "group",
+      " has ", all, has_targets ? " targets" : " peers", note)));
 }
 
 absl::Status NoQuorumError(const QuorumSize& size, const std::deque<RawPeerResult>& results,
@@ -56,9 +61,9 @@ absl::Status NoQuorumError(const QuorumSize& size, const std::deque<RawPeerResul
     absl::StrAppend(&causes, "; ", named ? "" : absl::StrCat(name, ": "), status.message());
   }
   if (cancelled) common = absl::CancelledError("");
-  const std::string text = absl::StrCat("no quorum: ", size.needed, " of ", size.all,
+  const std::string text = absl::StrCat("no quorum: ", size.rule.needed, " of ", size.all,
                                         size.has_targets ? " targets" : " peers",
-                                        " are needed, but ", failed, " failed", causes);
+                                        " are needed, but ", failed, " failed", causes, size.note);
   return WithDelivery(WithText(common.value_or(absl::UnavailableError("")), text), worst);
 }
 
@@ -75,8 +80,6 @@ void NotifyOfResult(const absl::AnyInvocable<void(RawPeerResult) const>& on_resu
 
 void WarnOfMissedWrite(const Peer& peer, const std::string& target, HandlerId handler,
                        const char* function, const absl::Status& outcome) {
-  // kNotFound is an ordinary response to a read.
-  if (absl::IsCancelled(outcome) || absl::IsNotFound(outcome)) return;
   ManagerContext& context = peer.core()->context();
   if (!context.WarningIsDue("quorum " + peer.host())) return;
   const HandlerEntry entry{
@@ -97,41 +100,29 @@ void CompleteFromEvent(const LoopRef& home, ReadyCompletion ready) {
   CompleteLater(home, std::move(ready));
 }
 
-FanOut::FanOut(std::shared_ptr<PeerSet> set, const std::string* path, const GroupView* view)
+FanOut::FanOut(std::shared_ptr<PeerSet> set, std::vector<ChosenPeer> peers,
+               std::span<const RawPeerRequest> targets)
     : set_(std::move(set)) {
-  AddCalls(path, view);
-}
-
-FanOut::FanOut(std::shared_ptr<PeerSet> set, std::span<const RawPeerRequest> targets)
-    : set_(std::move(set)), has_targets_(true) {
-  for (const RawPeerRequest& target : targets) {
-    const GroupView one_peer = {target.peer};
-    AddCalls(QuorumTargetPath(target), &one_peer);
-    subroutes_.push_back(target.subroute);
-  }
-}
-
-void FanOut::AddCalls(const std::string* path, const GroupView* view) {
-  for (ChosenPeer& to : set_->All(path, view)) {
+  for (ChosenPeer& to : peers) {
     Call& call = calls_.emplace_back();
     call.to = std::move(to);
     call.index = static_cast<uint32_t>(calls_.size() - 1);
   }
+  for (const RawPeerRequest& target : targets) subroutes_.push_back(target.subroute);
 }
 
 std::string FanOut::SubrouteOf(const Call& call) const {
-  return has_targets_ ? subroutes_[call.index] : std::string();
+  return subroutes_.empty() ? std::string() : subroutes_[call.index];
 }
 
 LoopRef FanOut::home() const { return {set_->core()->context().loops, 0}; }
 
-bool FanOut::AwaitQuorum(size_t needed, bool cancel_rest, absl::Status refusal,
+bool FanOut::AwaitQuorum(QuorumSize size, bool cancel_rest, absl::Status refusal,
                          ResultCallback on_result, RawQuorumCompletion completion) {
-  const QuorumSize size(needed, calls_.size(), has_targets_);
-  needed_ = size.needed;
+  size_ = std::move(size);
   cancel_rest_ = cancel_rest;
   on_result_ = std::move(on_result);
-  refusal.Update(size.Check());
+  refusal.Update(size_.Check());
   if (!refusal.ok()) {
     Refuse(refusal, completion.With(refusal));
     return false;
@@ -139,6 +130,8 @@ bool FanOut::AwaitQuorum(size_t needed, bool cancel_rest, absl::Status refusal,
   OnCancellation(completion.cancellation_slot(), IfAlive(this, &FanOut::CancelQuorum));
   std::lock_guard lock(mutex_);
   quorum_ = std::move(completion);
+  succeeded_ = QuorumTally(size_.rule);
+  possible_ = QuorumTally(size_.rule, size_.all);
   return true;
 }
 
@@ -210,9 +203,10 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
   decltype(unread_) unused;  // destroyed without the lock: attachments have release callbacks
   std::unique_lock lock(mutex_);
   ++ended_;
-  if (reply.ok()) ++succeeded_;
-  const bool warns = succeeded_ >= needed_ && !cancel_rest_ && on_result_ == nullptr;
-  if (needed_ != 0 && !quorum_) {  // it has been decided
+  if (is_quorum() && !reply.ok()) possible_.Remove(call.index);
+  if (is_quorum() && reply.ok() && !succeeded_.Add(call.index)) return;
+  const bool warns = succeeded_.IsQuorum() && !cancel_rest_ && on_result_ == nullptr;
+  if (is_quorum() && !quorum_) {  // it has been decided
     lock.unlock();
     // Stopping the manager or removing the peer is a way to cancel its calls in flight.
     if (warns && !reply.ok() &&
@@ -224,12 +218,10 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
   unread_.push_back({{call.to.member().host, std::move(reply), std::move(call.response_metadata)},
                      SubrouteOf(call),
                      call.index});
-  std::optional<ReadyCompletion> ready = needed_ == 0 ? Deliver() : Decide();
+  std::optional<ReadyCompletion> ready = is_quorum() ? Decide() : Deliver();
   if (!ready.has_value()) return;
-  if (needed_ != 0) unused.swap(unread_);
-  const bool succeeded = succeeded_ >= needed_;
+  if (is_quorum()) unused.swap(unread_);
   lock.unlock();
-  if (checks_majority_ && succeeded) set_->WarnIfMinority(needed_);
   for (const RawPeerResult& result : unused) {
     if (warns && !result.response.ok())
       WarnIfMissed(calls_[result.index], result.response.status());
@@ -246,6 +238,8 @@ void FanOut::Notify(const Call& call, const absl::StatusOr<Buffer>& reply) const
 }
 
 void FanOut::WarnIfMissed(const Call& call, const absl::Status& outcome) const {
+  // kNotFound is an ordinary response to a read.
+  if (absl::IsCancelled(outcome) || absl::IsNotFound(outcome)) return;
   WarnOfMissedWrite(*call.to.peer, QuorumTargetName(call.to.member().host, SubrouteOf(call)),
                     handler_, "Quorum", outcome);
 }
@@ -283,13 +277,14 @@ std::optional<ReadyCompletion> FanOut::Deliver() {
 }
 
 std::optional<ReadyCompletion> FanOut::Decide() {
-  const size_t in_flight = calls_.size() - ended_;
-  if (succeeded_ < needed_ && succeeded_ + in_flight >= needed_) return std::nullopt;
+  if (!succeeded_.IsQuorum() && possible_.IsQuorum()) return std::nullopt;
   RawQuorum outcome = std::vector<RawPeerResult>();
-  if (succeeded_ < needed_) {
-    outcome = NoQuorumError({needed_, calls_.size(), has_targets_}, unread_,
-                            in_flight > 0 ? Delivery::kMaybeExecuted : Delivery::kNotSent,
-                            cancelled_, kNamedFailures);
+  if (!succeeded_.IsQuorum()) {
+    // Use the worst class that a call in flight, or a success that does not count, may have.
+    const Delivery others = ended_ > unread_.size()  ? Delivery::kExecuted
+                            : ended_ < calls_.size() ? Delivery::kMaybeExecuted
+                                                     : Delivery::kNotSent;
+    outcome = NoQuorumError(size_, unread_, others, cancelled_, kNamedFailures);
   }
   for (RawPeerResult& result : unread_) {
     if (outcome.ok() && result.response.ok()) outcome->push_back(std::move(result));

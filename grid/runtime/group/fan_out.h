@@ -13,6 +13,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -20,6 +21,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/runtime/group/peer_set.h"
+#include "grid/runtime/group/quorum_rule.h"
 #include "grid/runtime/io/io_loop.h"
 #include "handlers/delivery.h"
 #include "handlers/peer_result.h"
@@ -39,14 +41,24 @@ inline const std::string* QuorumTargetPath(const RawPeerRequest& target) {
 
 // What the quorums of requests and of uploads share.
 struct QuorumSize {
-  // `count` 0: a majority.
-  QuorumSize(size_t count, size_t of, bool are_targets)
-      : needed(count != 0 ? count : of / 2 + 1), all(of), has_targets(are_targets) {}
-  // An error if more are needed than there are.
+  // An error if the targets are too few, or the size of their cluster is unknown.
   absl::Status Check() const;
 
-  size_t needed, all;
-  bool has_targets;  // otherwise they are the peers of a group
+  QuorumRule rule = {};
+  size_t all = 0;
+  bool has_targets = false;  // otherwise they are the peers of a group
+  bool is_known = true;
+  std::string note = {};  // ends an error's text
+};
+// The destinations of a quorum.
+struct QuorumPeers {
+  // `count` 0: a majority of them.
+  QuorumPeers(std::vector<ChosenPeer> chosen, size_t count, bool are_targets)
+      : peers(std::move(chosen)),
+        size{{count != 0 ? count : peers.size() / 2 + 1}, peers.size(), are_targets} {}
+
+  std::vector<ChosenPeer> peers;
+  QuorumSize size;
 };
 // Names the first `most_named` failures among `results`. Its delivery class is at least `worst`.
 absl::Status NoQuorumError(const QuorumSize& size, const std::deque<RawPeerResult>& results,
@@ -65,17 +77,15 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
  public:
   using ResultCallback = absl::AnyInvocable<void(RawPeerResult) const>;
 
-  // Here and in Send, `path` is the subroute, or null.
-  FanOut(std::shared_ptr<PeerSet> set, const std::string* path, const GroupView* view);
-  // The targets have canonical names and whole subroutes. SendEach takes the place of Send.
-  FanOut(std::shared_ptr<PeerSet> set, std::span<const RawPeerRequest> targets);
+  // `targets`: empty, or one for each peer, with whole subroutes. SendEach then takes the place of Send.
+  FanOut(std::shared_ptr<PeerSet> set, std::vector<ChosenPeer> peers,
+         std::span<const RawPeerRequest> targets = {});
 
   // Makes it a quorum call. Must precede Send, which must follow only if this returns true.
-  // Before AwaitQuorum: its success is passed to PeerSet::WarnIfMinority.
-  void WarnIfMinority() { checks_majority_ = true; }
-  // `needed` 0: a majority. If `refusal` is an error, the call fails with it. `on_result` may be null.
-  bool AwaitQuorum(size_t needed, bool cancel_rest, absl::Status refusal, ResultCallback on_result,
-                   RawQuorumCompletion completion);
+  // If `refusal` is an error, the call fails with it. `on_result` may be null.
+  bool AwaitQuorum(QuorumSize size, bool cancel_rest, absl::Status refusal,
+                   ResultCallback on_result, RawQuorumCompletion completion);
+  // `path` is the subroute, or null.
   // If `encoded` is an error, every peer has that as its result.
   void Send(HandlerId handler, const std::string* path, PayloadRef payload,
             const absl::Status& encoded, RequestOptions options);
@@ -96,7 +106,6 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
     bool started = false;  // from then on the signal is used under the lock only
   };
 
-  void AddCalls(const std::string* path, const GroupView* view);
   void Prepare(HandlerId handler, RequestOptions& options);
   void Start(Call& call, const GroupCall& request, PayloadRef payload, const absl::Status& encoded,
              RequestOptions& options);
@@ -113,13 +122,13 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   std::optional<ReadyCompletion> Deliver() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the completion of a quorum that has been reached, or is out of reach.
   std::optional<ReadyCompletion> Decide() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool is_quorum() const { return size_.rule.needed != 0; }
   void CancelCalls() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   LoopRef home() const;
 
   const std::shared_ptr<PeerSet> set_;
-  const bool has_targets_ = false;
   std::deque<Call> calls_;
-  std::vector<std::string> subroutes_;  // of each call, if has_targets_
+  std::vector<std::string> subroutes_;  // of each call, if there are targets
   HandlerId handler_{0};
   std::string handler_name_;  // the program's may be gone when the last call fails
   TimePoint begun_;
@@ -129,14 +138,14 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   bool cancelled_ ABSL_GUARDED_BY(mutex_) = false;
   bool refused_ ABSL_GUARDED_BY(mutex_) = false;  // NextBlocking was called on a wrong thread
   size_t ended_ ABSL_GUARDED_BY(mutex_) = 0;
-  size_t succeeded_ ABSL_GUARDED_BY(mutex_) = 0;
   std::deque<RawPeerResult> unread_ ABSL_GUARDED_BY(mutex_);
   RawResultCompletion reader_ ABSL_GUARDED_BY(mutex_);
   uint64_t readers_ ABSL_GUARDED_BY(mutex_) = 0;
   // Of a quorum call.
-  size_t needed_ = 0;
+  QuorumSize size_;  // it needs 0 otherwise
+  QuorumTally succeeded_ ABSL_GUARDED_BY(mutex_){size_.rule};
+  QuorumTally possible_ ABSL_GUARDED_BY(mutex_){size_.rule};  // the calls that have not failed
   bool cancel_rest_ = false;
-  bool checks_majority_ = false;
   ResultCallback on_result_;
   RawQuorumCompletion quorum_ ABSL_GUARDED_BY(mutex_);
 };

@@ -38,7 +38,7 @@ QuorumUpload::QuorumUpload(std::shared_ptr<PeerSet> set, const Terms& terms,
       handler_name_(terms.handler.name()),
       terms_(terms),
       on_result_(std::move(on_result)),
-      rules_(terms.size.all, terms.size.needed, terms.max_backlog, context().clock->Now()),
+      rules_(terms.size.all, terms.size.rule, terms.max_backlog, context().clock->Now()),
       targets_(terms.size.all) {
   terms_.handler = terms.handler.Named(handler_name_);
 }
@@ -265,15 +265,13 @@ void QuorumUpload::DropAll(const absl::Status& cause) {
 
 void QuorumUpload::OnReached(bool in_event) {
   std::vector<RawPeerResult> responses;
+  QuorumTally counted(terms_.size.rule);
   for (RawPeerResult& result : std::exchange(results_, {})) {
-    if (result.response.ok()) {
-      responses.push_back(std::move(result));
-    } else {
+    if (!result.response.ok()) {
       WarnIfFailed(result);
+    } else if (counted.Add(result.index)) {
+      responses.push_back(std::move(result));
     }
-  }
-  if (terms_.checks_majority) {
-    due_.emplace_back([this] { set_->WarnIfMinority(terms_.size.needed); });
   }
   if (terms_.cancels_rest)
     DropAll(absl::CancelledError("cancelled, because a quorum has succeeded"));

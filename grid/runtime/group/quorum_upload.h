@@ -42,8 +42,7 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
     QuorumSize size;
     UploadRules::Backlog max_backlog;
     bool cancels_rest;
-    bool checks_majority;  // its success is passed to PeerSet::WarnIfMinority
-    bool needs_result;     // the handler must send a message
+    bool needs_result;  // the handler must send a message
   };
   // The wait of a blocking call, whose completion may run on any thread and at once.
   struct Blocking {

@@ -117,7 +117,7 @@ void UploadRules::OnEnded(size_t target, bool succeeded) {
   Drop(target);
   targets_[target].state = State::kEnded;
   ++ended_;
-  succeeded_ += succeeded;
+  if (succeeded) succeeded_.Add(target);
 }
 
 bool UploadRules::IsStraggler(size_t target) const {
@@ -125,9 +125,11 @@ bool UploadRules::IsStraggler(size_t target) const {
 }
 
 bool UploadRules::lost() const {
-  size_t possible = succeeded_;
-  for (size_t i = 0; i < targets_.size(); ++i) possible += IsLive(i);
-  return possible < needed_;
+  QuorumTally possible = succeeded_;
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    if (IsLive(i)) possible.Add(i);
+  }
+  return !possible.IsQuorum();
 }
 
 bool UploadRules::AnyIsFull() const {
@@ -135,9 +137,11 @@ bool UploadRules::AnyIsFull() const {
 }
 
 bool UploadRules::QuorumIsIdle() const {
-  size_t idle = 0;
-  for (size_t i = 0; i < targets_.size(); ++i) idle += IsLive(i) && backlog(i) == 0;
-  return idle >= needed_;
+  QuorumTally idle(rule_);
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    if (IsLive(i) && backlog(i) == 0) idle.Add(i);
+  }
+  return idle.IsQuorum();
 }
 
 }  // namespace grid::internal

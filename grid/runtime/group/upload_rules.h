@@ -22,6 +22,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "grid/base/clock.h"
+#include "grid/runtime/group/quorum_rule.h"
 #include "handlers/stream_window.h"
 
 namespace grid::internal {
@@ -40,8 +41,12 @@ class UploadRules {
     size_t bytes = 0, messages = 0;
   };
 
-  UploadRules(size_t targets, size_t needed, Backlog most, TimePoint now)
-      : needed_(needed), most_(most), targets_(targets, Target{.room = most}), now_(now) {}
+  UploadRules(size_t targets, QuorumRule rule, Backlog most, TimePoint now)
+      : rule_(rule),
+        most_(most),
+        targets_(targets, Target{.room = most}),
+        succeeded_(rule),
+        now_(now) {}
   // The largest size of `window`, in bytes and in messages. `bytes` replaces the first, unless it is 0.
   static Backlog BacklogFor(const StreamWindow& window, size_t bytes);
 
@@ -76,7 +81,7 @@ class UploadRules {
   }
   size_t largest(size_t target) const { return targets_[target].largest; }
   bool finishing() const { return finishing_; }
-  bool reached() const { return succeeded_ >= needed_; }
+  bool reached() const { return succeeded_.IsQuorum(); }
   bool lost() const;
   bool all_ended() const { return ended_ == targets_.size(); }
 
@@ -103,10 +108,11 @@ class UploadRules {
   bool AnyIsFull() const;
   bool QuorumIsIdle() const;
 
-  const size_t needed_;
+  const QuorumRule rule_;
   const Backlog most_;
   std::vector<Target> targets_;
-  size_t succeeded_ = 0, ended_ = 0;
+  QuorumTally succeeded_;
+  size_t ended_ = 0;
   bool wants_write_ = false, finishing_ = false;
   TimePoint now_;
 

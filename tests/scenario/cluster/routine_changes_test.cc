@@ -14,7 +14,6 @@
 #include "grid/membership/member_group.h"
 #include "grid/testing/seeds.h"
 #include "grid/testing/simulation.h"
-#include "handlers/single_handler.h"
 #include "tests/scenario/run_timed.h"
 
 namespace grid::routine_changes {
@@ -40,33 +39,6 @@ TEST(OwnersTest, OrderIsPinnedAndIndependentOfTheList) {
                            " ", owners(std::string(600, 'k'), 3), owners("a", 0)),
               "14352 45231 45 541");
   } while (std::next_permutation(hosts.begin(), hosts.end()));
-}
-
-TEST(MemberQuorumTest, WarnsOnceAboutAMinorityOfTheConfiguredMembers) {
-  static constexpr SingleHandler<int, int> kWrite{HandlerId{20}};
-  testing::Simulation simulation(
-      {.nodes = 3, .setup = [](int, Manager& manager) {
-         EXPECT_TRUE(
-             kWrite.Register(manager, [](int value) { return value; }, {.run_on = RunOn::kIoThread})
-                 .ok());
-       }});
-  testing::Cluster& cluster = simulation.cluster();
-  const PeerGroup group = internal::MemberGroupOf(cluster.manager(0), simulation.members(0),
-                                                  nullptr, std::make_shared<std::atomic<size_t>>(3))
-                              .value();
-  const auto warnings_after = [&](const PeerGroup& to, const QuorumOptions& quorum) {
-    EXPECT_TRUE(RunTimed(cluster, seconds(5), to.Quorum(kWrite, 1, quorum)).ok());
-    return cluster.log(0).Count("configured members");
-  };
-  simulation.RunFor(seconds(10));
-  simulation.Stop(2);
-  EXPECT_EQ(warnings_after(group, {}), 0u);
-  simulation.Stop(1);
-  ASSERT_TRUE(simulation.RunUntil([&] { return group.Peers().size() == 1; }, seconds(60)));
-  EXPECT_EQ(warnings_after(group, {.count = 1}), 0u);
-  EXPECT_EQ(warnings_after(group.View(group.Peers()).value(), {}), 0u);
-  EXPECT_EQ(warnings_after(group, {}), 1u);
-  EXPECT_EQ(warnings_after(group, {}), 1u);
 }
 
 TEST(KeepAliveTest, ServerWarnsAboutASilentClientButNotAboutOneThatExits) {

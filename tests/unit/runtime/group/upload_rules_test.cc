@@ -58,7 +58,7 @@ class UploadRulesTest : public ::testing::Test {
   }
 
   TimePoint now_ = {};
-  UploadRules rules_{3, 2, {kBacklog, 100}, now_};
+  UploadRules rules_{3, {2}, {kBacklog, 100}, now_};
   std::vector<Disk> disks_{3};
   Duration source_{0};
 };
@@ -187,7 +187,7 @@ size_t Fill(UploadRules& rules, bool memory_is_short, size_t bytes = 64 << 10) {
 }
 
 TEST(UploadRulesWithShortMemory, NewBacklogHoldsAnInitialWindow_AndGrowsLater) {
-  UploadRules rules(3, 2, UploadRules::BacklogFor({}, 0), {}), tiny = rules, large = rules;
+  UploadRules rules(3, {2}, UploadRules::BacklogFor({}, 0), {}), tiny = rules, large = rules;
   EXPECT_EQ(Fill(rules, true), 4 + 1u);
   EXPECT_EQ(Fill(rules, false), 256 - 4u);
   EXPECT_EQ(Fill(tiny, true, 0), 8192 + 1u);
@@ -195,7 +195,7 @@ TEST(UploadRulesWithShortMemory, NewBacklogHoldsAnInitialWindow_AndGrowsLater) {
 }
 
 TEST(UploadRulesWithShortMemory, BacklogKeepsItsSize_AndNoOtherGrowsToIt) {
-  UploadRules rules(2, 1, UploadRules::BacklogFor({}, 0), {});
+  UploadRules rules(2, {1}, UploadRules::BacklogFor({}, 0), {});
   const auto send = [&](size_t target, size_t bytes) {
     ASSERT_EQ(rules.TakeStep(target), Step::kWrite);
     rules.OnWritten(target, bytes);
