@@ -57,11 +57,12 @@ class Authenticator {
 
 // Sends the first of `tokens` and accepts any of them, so pass two tokens during a rotation. If
 // `tokens` or its first element is empty, the authenticator sends no token and accepts every peer.
+// A list with an empty token does not count as credentials (ManagerOptions::insecure).
 std::shared_ptr<Authenticator> MakeStaticAuthenticator(std::vector<std::string> tokens);
 
 // A file with one token on each line. The tokens are used as by MakeStaticAuthenticator. White
-// space around a token, empty lines and lines that begin with "# " are skipped. A line such as
-// "#abc" is a token, and `log` gets a warning about it. The file may have at most 64 KiB.
+// space around a token, empty lines and lines that begin with # are skipped. If there are several
+// tokens, white space inside one is an error. The file may have at most 64 KiB.
 //
 // The file is checked for changes once a second by `clock`. A manager ends the connections that a
 // removed token has admitted. If the file is missing or contains no token, the old tokens stay in

@@ -2,6 +2,8 @@
 
 #include <openssl/crypto.h>
 
+#include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -19,6 +21,12 @@ constexpr size_t kMaxBytes = size_t{64} << 10;
 // What is copied along unseen from web pages and word processors: no-break and zero-width spaces.
 constexpr absl::string_view kOddSpaces[] = {"\u00A0", "\u202F", "\u200B", "\uFEFF"};
 
+bool HasSpace(absl::string_view secret) {
+  return std::any_of(secret.begin(), secret.end(), absl::ascii_isspace) ||
+         std::any_of(std::begin(kOddSpaces), std::end(kOddSpaces),
+                     [&](absl::string_view space) { return absl::StrContains(secret, space); });
+}
+
 // Empty: the line is blank, or a comment.
 absl::string_view SecretIn(absl::string_view line) {
   for (size_t before = 0; std::exchange(before, line.size()) != line.size();) {
@@ -27,27 +35,27 @@ absl::string_view SecretIn(absl::string_view line) {
       line = absl::StripSuffix(absl::StripPrefix(line, space), space);
     }
   }
-  return line == "#" || absl::StartsWith(line, "# ") ? "" : line;
+  return absl::StartsWith(line, "#") ? "" : line;
 }
 
-std::vector<std::string> SecretsIn(const std::string& path, const std::string& text,
-                                   std::vector<std::string>& warnings) {
+absl::StatusOr<std::vector<std::string>> SecretsIn(const std::string& path,
+                                                   const std::string& text) {
   std::vector<std::string> secrets;
-  size_t number = 0;
+  size_t number = 0, first_with_space = 0;
   for (const absl::string_view line : absl::StrSplit(text, '\n')) {
     ++number;
     for (const absl::string_view part : absl::StrSplit(line, '\r')) {
       const absl::string_view secret = SecretIn(part);
       if (!secret.empty()) secrets.emplace_back(secret);
-      if (!absl::StartsWith(secret, "#")) continue;
-      // Files of earlier releases may have such a token, so it can't be a comment.
-      warnings.push_back(
-          absl::StrCat(path, ":", number,
-                       ": this line is a valid token although it begins with #; to retire it, "
-                       "delete it or put a space after the #"));
+      if (first_with_space == 0 && HasSpace(secret)) first_with_space = number;
     }
   }
-  return secrets;
+  // A lone passphrase is valid. Beside other lines, such a line is a heading that strangers can guess.
+  if (first_with_space == 0 || secrets.size() == 1) return secrets;
+  return absl::InvalidArgumentError(
+      absl::StrCat(path, ":", first_with_space,
+                   ": this line has white space, like a heading or a PEM file; write one secret "
+                   "on each line, and begin comments with #"));
 }
 
 }  // namespace
@@ -59,11 +67,13 @@ absl::StatusOr<std::shared_ptr<SecretFile>> OpenSecretFile(TokenFileOptions opti
                         std::vector<std::string>& warnings) -> absl::StatusOr<Secrets> {
     absl::StatusOr<TextFile> file = ReadTextFile(path, kMaxBytes);
     if (!file.ok()) return file.status();
-    Secrets secrets = SecretsIn(path, file->text, warnings);
+    absl::StatusOr<Secrets> secrets = SecretsIn(path, file->text);
+    const char* const but =
+        absl::StrContains(file->text, '#') ? " except for comments, which begin with #" : "";
     OPENSSL_cleanse(file->text.data(), file->text.size());
-    if (!secrets.empty()) return secrets;
-    if (!may_be_empty) return absl::InvalidArgumentError(absl::StrCat(path, " is empty"));
-    warnings.push_back(absl::StrCat(path, " has no token, so it admits no caller"));
+    if (!secrets.ok() || !secrets->empty()) return secrets;
+    if (!may_be_empty) return absl::InvalidArgumentError(absl::StrCat(path, " is empty", but));
+    warnings.push_back(absl::StrCat(path, " has no token", but, ", so it admits no caller"));
     return secrets;
   };
   return SecretFile::Open({{options.file}, std::move(options.clock), std::move(options.log)}, load);

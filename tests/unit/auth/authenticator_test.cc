@@ -68,13 +68,16 @@ class FileAuthenticatorTest : public ::testing::Test {
   const std::shared_ptr<testing::CaptureLog> log_ = std::make_shared<testing::CaptureLog>(clock_);
 };
 
-TEST_F(FileAuthenticatorTest, ATokenThatLooksLikeACommentIsLogged) {
-  const testing::TempFile file("new\n# retired\n#old\n");
-  const auto tokens = MakeFileAuthenticator({file.path(), clock_, log_}).value();
-  EXPECT_TRUE(tokens->CheckToken("#old", kRemote).ok());
-  EXPECT_EQ(log_->Count(":3: this line is a valid token", LogLevel::kWarning), 1u);
-  EXPECT_EQ(log_->lines().size(), 1u);
-  EXPECT_EQ(log_->Count("#old"), 0u);
+TEST_F(FileAuthenticatorTest, WhiteSpaceInOneOfSeveralSecretsIsAnError) {
+  for (const char* text : {"\n-----BEGIN PRIVATE KEY-----\nMC4CAQAw\n-----END PRIVATE KEY-----\n",
+                           "new\nold # until May\n", "new\r\nour\ttokens\r\n", "a\nb\u00A0c\n"}) {
+    file_.Write(text);
+    EXPECT_THAT(OpenStatus().ToString(), HasSubstr(file_.path() + ":2: this line has white space"));
+  }
+  file_.Write("#passphrase\ncorrect horse # battery\n");
+  EXPECT_EQ(Shown(*Open()), "correct horse # battery");
+  file_.Write("#abc\n");
+  EXPECT_THAT(OpenStatus().ToString(), HasSubstr("comments, which begin with #"));
 }
 
 TEST_F(FileAuthenticatorTest, LinesAreTokens) {
@@ -90,7 +93,7 @@ TEST_F(FileAuthenticatorTest, CommentsAndUnseenSpacesAreNoPartOfATokenFile) {
   file_.Write("# until May\n#\n\u200Bfirst \u00A0\n#second\n");
   const auto tokens = Open();
   EXPECT_EQ(Shown(*tokens), "first");
-  EXPECT_TRUE(Accepts(*tokens, "#second"));
+  EXPECT_FALSE(Accepts(*tokens, "#second"));
   EXPECT_FALSE(Accepts(*tokens, "# until May"));
   EXPECT_FALSE(Accepts(*tokens, "#"));
 }
