@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <exception>
+#include <initializer_list>
 #include <jwt/jwt.hpp>
 #include <map>
 #include <mutex>
@@ -12,6 +13,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
 #include "grid/runtime/access/secret_file.h"
@@ -62,9 +64,25 @@ absl::StatusOr<std::optional<int64_t>> Seconds(const nlohmann::json& claims, con
   return static_cast<int64_t>(std::clamp(claim->get<double>(), -kLimit, kLimit));
 }
 
+// The header or the claims, which begin at `begin`. The result is discarded if they are no JSON.
+nlohmann::json JsonPart(std::string_view token, size_t begin) {
+  const std::string text = jwt::base64_uri_decode(&token[begin], token.find('.', begin) - begin);
+  return nlohmann::json::parse(text, nullptr, /*allow_exceptions=*/false);
+}
+
+bool IsOneOf(const nlohmann::json& header, const char* name,
+             std::initializer_list<const char*> values) {
+  const auto field = header.find(name);
+  return field != header.end() && field->is_string() &&
+         std::any_of(values.begin(), values.end(), [&](const char* value) {
+           return absl::EqualsIgnoreCase(field->get<std::string>(), value);
+         });
+}
+
+// An empty `audience` matches only a token that names none (RFC 7519, 4.1.3).
 bool Addresses(const nlohmann::json& claims, const std::string& audience) {
   const auto claim = claims.find("aud");
-  if (claim == claims.end()) return false;
+  if (claim == claims.end() || claim->empty()) return audience.empty();
   if (claim->is_string()) return claim->get<std::string>() == audience;
   return claim->is_array() && std::any_of(claim->begin(), claim->end(), [&](const auto& one) {
            return one.is_string() && one.template get<std::string>() == audience;
@@ -113,34 +131,16 @@ class JwtAuthenticator final : public internal::RevocableAuthenticator {
     if (!LooksLikeToken(token)) return Refused("not a JSON Web Token");
     // The signature comes first: nothing that a stranger made is taken apart.
     if (!SignedByUs(token)) return Refused("not signed with a known secret");
-    try {
-      std::error_code ec;
-      const auto object =
-          jwt::decode(jwt::string_view(token.data(), token.size()),
-                      jwt::params::algorithms({Name()}), ec, jwt::params::verify(false));
-      if (ec) return Refused(ec.message());
-      if (object.header().algo() != Algorithm())
-        return Refused("alg is not the configured algorithm");
-      // What must be understood (RFC 7515, 4.1.11) is nothing that we know.
-      if (object.header().create_json_obj().contains("crit"))
-        return Refused("crit is not supported");
-      const nlohmann::json& claims = object.payload().create_json_obj();
-      if (absl::Status checked = CheckClaims(claims, host); !checked.ok()) return checked;
-      return CallerIdentity{.source = IdentitySource::kJwt, .subject = SubjectIn(claims)};
-    } catch (const std::exception&) {
-      // Its text may quote the token.
-      return Refused("malformed JSON Web Token");
-    }
+    const nlohmann::json header = JsonPart(token, 0), claims = JsonPart(token, token.find('.') + 1);
+    if (header.is_discarded() || claims.is_discarded()) return Refused("malformed JSON Web Token");
+    absl::Status checked = CheckHeader(header);
+    checked.Update(CheckClaims(claims, host));
+    if (!checked.ok()) return checked;
+    return CallerIdentity{.source = IdentitySource::kJwt, .subject = SubjectIn(claims)};
   }
 
   std::shared_ptr<internal::SecretFile> file() const override { return file_; }
   bool Knows(std::string_view token) override { return LooksLikeToken(token) && SignedByUs(token); }
-  bool LacksAudience() const override {
-    // MinIO's tokens can't have one. All its nodes share one subject, the access key.
-    const bool for_minio =
-        std::count(options_.subjects.begin(), options_.subjects.end(), options_.subject) > 0;
-    return options_.audience.empty() && !for_minio;
-  }
 
  private:
   struct Made {
@@ -152,10 +152,6 @@ class JwtAuthenticator final : public internal::RevocableAuthenticator {
 
   const char* Name() const {
     return options_.algorithm == JwtAlgorithm::kHs256 ? "HS256" : "HS512";
-  }
-  jwt::algorithm Algorithm() const {
-    return options_.algorithm == JwtAlgorithm::kHs256 ? jwt::algorithm::HS256
-                                                      : jwt::algorithm::HS512;
   }
   SecretLines Secrets() { return file_ == nullptr ? fixed_ : file_->Content(); }
 
@@ -199,6 +195,15 @@ class JwtAuthenticator final : public internal::RevocableAuthenticator {
     return ours;
   }
 
+  absl::Status CheckHeader(const nlohmann::json& header) const {
+    if (!IsOneOf(header, "alg", {Name()})) return Refused("alg is not the configured algorithm");
+    // Access tokens have a type of their own (RFC 9068).
+    if (header.contains("typ") && !IsOneOf(header, "typ", {"JWT", "at+jwt", "application/at+jwt"}))
+      return Refused("typ is neither JWT nor at+jwt");
+    // What must be understood (RFC 7515, 4.1.11) is nothing that we know.
+    return header.contains("crit") ? Refused("crit is not supported") : absl::OkStatus();
+  }
+
   absl::Status CheckClaims(const nlohmann::json& claims, std::string_view host) const {
     if (!claims.is_object()) return Refused("its claims are not a JSON object");
     using std::chrono::duration_cast;
@@ -219,8 +224,11 @@ class JwtAuthenticator final : public internal::RevocableAuthenticator {
         return Refused(absl::StrCat(name, " is ", **from - now, " s ahead: the clocks differ"));
       }
     }
-    if (!options_.audience.empty() && !Addresses(claims, options_.audience)) {
-      return Refused(absl::StrCat("aud is not ", options_.audience));
+    if (!Addresses(claims, options_.audience)) {
+      return Refused(options_.audience.empty()
+                         ? "it has an aud, but this node has no audience; if the token is meant "
+                           "for this node, set --jwt-audience (JwtOptions::audience)"
+                         : absl::StrCat("aud is not ", options_.audience));
     }
     if (host.empty() || !options_.check_subject) return absl::OkStatus();
     for (const char* name : {"sub", "accessKey"}) {

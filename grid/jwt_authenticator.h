@@ -42,7 +42,7 @@ struct JwtOptions {
   std::string secret_file = {};
 
   // The audience that this node writes into its tokens and requires in those of its peers. If it is
-  // empty, the node does neither.
+  // empty, the node writes none, and refuses tokens that have one.
   std::string audience = {};
   // The lifetime of this node's tokens; at least 1 s. Each node chooses the lifetime of its own.
   std::chrono::seconds lifetime{15 * 60};

@@ -147,6 +147,29 @@ TEST_F(JwtAuthenticatorTest, AudienceAndSubject_AreChecked) {
   EXPECT_TRUE(Make(lax)->CheckToken(Sign(header_, "{" + end), kJwtLocal).ok());
 }
 
+TEST_F(JwtAuthenticatorTest, ANodeWithoutAnAudienceRefusesTokensThatNameOne) {
+  JwtOptions options = Options();
+  options.audience = "";
+  for (const auto& [audience, accepted] : {std::pair(R"("mail")", false),
+                                           {R"(["mail"])", false},
+                                           {"7", false},
+                                           {"[]", true},
+                                           {"null", true}}) {
+    const std::string claims = std::string(R"({"exp":1e12,"aud":)") + audience + "}";
+    EXPECT_EQ(Make(options)->CheckToken(Sign(header_, claims), "").ok(), accepted) << audience;
+  }
+}
+
+TEST_F(JwtAuthenticatorTest, AccessTokensAreAccepted_AndOtherTypesRefused) {
+  const auto of_type = [&](const std::string& type) {
+    return Verdict(Sign(R"({"alg":"HS512","typ":")" + type + "\"}", Claims()));
+  };
+  for (const char* type : {"jwt", "at+jwt", "at+JWT", "application/at+jwt"})
+    EXPECT_EQ(of_type(type), "") << type;
+  for (const char* type : {"", "logout+jwt", "application/dpop+jwt", "text/at+jwt", "at+jwt2"})
+    EXPECT_THAT(of_type(type), HasSubstr("typ is neither")) << type;
+}
+
 // As MinIO's nodes sign them: the access key is the subject, and there is no audience.
 TEST_F(JwtAuthenticatorTest, SubjectsThatAreNoHosts) {
   JwtOptions options = Options();
@@ -218,20 +241,20 @@ TEST_F(JwtAuthenticatorTest, TokenIsKeptForHalfOfItsLife) {
 }
 
 TEST_F(JwtAuthenticatorTest, RotationOfSecrets) {
-  testing::TempFile file("old secret\n");
+  testing::TempFile file("old-secret\n");
   JwtOptions options = Options();
   options.secrets.clear();
   options.secret_file = file.path();
   const auto tokens = Make(options);
   const std::string old = tokens->MakeToken(kJwtLocal, kJwtRemote).value();
-  file.Write("new secret\nold secret\n");
+  file.Write("new-secret\nold-secret\n");
   clock_->Advance(seconds(1));
   const std::string fresh = tokens->MakeToken(kJwtLocal, kJwtRemote).value();
   EXPECT_NE(fresh, old);
   EXPECT_TRUE(tokens->CheckToken(old, "").ok());
   EXPECT_TRUE(tokens->CheckToken(fresh, "").ok());
-  EXPECT_TRUE(tokens->CheckToken(Sign(header_, Claims(), "new secret"), "").ok());
-  file.Write("new secret\n");
+  EXPECT_TRUE(tokens->CheckToken(Sign(header_, Claims(), "new-secret"), "").ok());
+  file.Write("new-secret\n");
   clock_->Advance(seconds(1));
   EXPECT_FALSE(tokens->CheckToken(old, "").ok());
   EXPECT_TRUE(tokens->CheckToken(fresh, "").ok());
