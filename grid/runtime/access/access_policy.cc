@@ -232,11 +232,7 @@ void AccessPolicy::AddSubject(std::string_view subject, const Rule& rule, Warnin
     } else if (!loose.fault().empty()) {
       warnings.push_back(NeverMatches(loose.fault()));
     }
-    if (loose.has_wildcard()) {
-      subject_patterns_.emplace_back(std::move(loose), rule);
-    } else {
-      denied_subjects_[loose.Key()].push_back(rule);
-    }
+    denied_subjects_[loose.RequiredValue()].emplace_back(loose, rule);
     return;
   }
   allowed_subjects_[NormalSubject(subject)].push_back(rule);
@@ -292,12 +288,17 @@ AccessPolicy::Decision AccessPolicy::Decide(const Caller& caller, const CallRout
   } else if (identity.source == IdentitySource::kCertificate) {
     for (const std::string& name : identity.alternative_names) look_up_name(name);
     if (!allowed_subjects_.empty()) look_up(allowed_subjects_, NormalSubject(identity.subject));
-    if (!identity.subject.empty() && (!denied_subjects_.empty() || !subject_patterns_.empty())) {
+    if (!identity.subject.empty() && !denied_subjects_.empty()) {
       const LooseSubject subject(identity.subject);
-      look_up(denied_subjects_, subject.Key());
-      for (const auto& [pattern, rule] : subject_patterns_) {
-        if (pattern.Covers(subject)) apply(rule);
-      }
+      const auto look_up_denied = [&](const std::string& value) {
+        const auto found = denied_subjects_.find(value);
+        if (found == denied_subjects_.end()) return;
+        for (const auto& [denied, rule] : found->second) {
+          if (denied.Covers(subject)) apply(rule);
+        }
+      };
+      look_up_denied("");
+      for (const auto& [type, value] : subject.attributes()) look_up_denied(value);
     }
   }
   return {allowing != 0 && denying == 0, denying != 0 ? denying : allowing};

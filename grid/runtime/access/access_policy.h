@@ -66,10 +66,10 @@ class AccessPolicy {
   // as "jwt:" or "uri:".
   Rules by_role_, by_member_, by_name_;
   Rules allowed_subjects_;   // by NormalSubject
-  Rules denied_subjects_;    // by LooseSubject::Key
   Rules spelled_otherwise_;  // the allow rules by LooseSubject::Key, to explain a refusal
   std::vector<std::pair<std::string, Rule>> name_patterns_;
-  std::vector<std::pair<LooseSubject, Rule>> subject_patterns_;
+  // By LooseSubject::RequiredValue, so that a long list does not slow every call down.
+  absl::flat_hash_map<std::string, std::vector<std::pair<LooseSubject, Rule>>> denied_subjects_;
 };
 
 }  // namespace grid::internal

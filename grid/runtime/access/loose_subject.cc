@@ -160,11 +160,20 @@ std::string LooseSubject::Key() const {
 }
 
 bool LooseSubject::Covers(const LooseSubject& other) const {
+  if (attributes_.empty()) return open_;
   return std::all_of(attributes_.begin(), attributes_.end(), [&](const auto& wanted) {
     return std::any_of(other.attributes_.begin(), other.attributes_.end(), [&](const auto& has) {
       return wanted.first == has.first && MatchesWildcard(wanted.second, has.second);
     });
   });
+}
+
+std::string LooseSubject::RequiredValue() const {
+  std::string required;
+  for (const auto& [type, value] : attributes_) {
+    if (!absl::StrContains(value, '*') && (required.empty() || type == "CN")) required = value;
+  }
+  return required;
 }
 
 std::string LooseSubject::Text() const {

@@ -29,8 +29,11 @@ class LooseSubject {
 
   // Equal for subjects with the same attributes.
   std::string Key() const;
-  // For a subject with wildcards: whether each of its attributes matches one of `other`.
+  // Whether each of its attributes, which may have wildcards, matches one of `other`.
   bool Covers(const LooseSubject& other) const;
+  // A value that every subject has that this one covers, by preference the CN. Empty if there is none.
+  std::string RequiredValue() const;
+  const std::vector<std::pair<std::string, std::string>>& attributes() const { return attributes_; }
   // In the form of RFC 2253.
   std::string Text() const;
 

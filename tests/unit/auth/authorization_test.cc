@@ -162,9 +162,19 @@ TEST(AuthorizationTest, ADenyRuleGetsItsEvidentMeaning_AndAnAllowRuleGrantsNoMor
        {"/C=DE/O=Shop/CN=ann", "'CN=ann,O=Shop,C=DE'", "O=Shop,CN=ann,C=DE"}) {
     EXPECT_FALSE(Allows("allow * *\ndeny " + caller + " *", ann, To(kSend))) << caller;
   }
-  EXPECT_TRUE(Allows("allow * *\ndeny CN=ann,O=Shop *", ann, To(kSend)));
   EXPECT_THAT(WarningOf("allow \"C = DE, CN = ann\" *"), HasSubstr("write \"CN=ann,C=DE\""));
   EXPECT_THAT(WarningOf("allow URI=spiffe://a/b *"), HasSubstr("write uri:spiffe://a/b"));
+}
+
+TEST(AuthorizationTest, ADeniedSubjectCoversLongerOnes_AndAnAllowedOneDoesNot) {
+  const Caller ann = Certified("CN=ann,O=Shop,C=DE");
+  for (const std::string subject : {"CN=ann", "O=Shop", "CN=ann,O=Shop", "C=DE,CN=ann"}) {
+    EXPECT_FALSE(Allows("allow * *\ndeny " + subject + " *", ann, To(kSend))) << subject;
+    EXPECT_FALSE(Allows("allow " + subject + " *", ann, To(kSend))) << subject;
+  }
+  for (const std::string subject : {"CN=an", "CN=ann,O=Bank", "OU=ann", "CN=Shop", "/ann"}) {
+    EXPECT_TRUE(Allows("allow * *\ndeny " + subject + " *", ann, To(kSend))) << subject;
+  }
 }
 
 TEST(AuthorizationTest, ADenyRuleMayListTargets) {
