@@ -18,7 +18,7 @@ namespace {
 
 absl::Status Bad(std::string_view text, std::string_view why) {
   return absl::InvalidArgumentError(
-      absl::StrCat("host \"", internal::Piece(text), "\": ", internal::Piece(why)));
+      absl::StrCat("host \"", WithoutUserInfo(text), "\": ", internal::Piece(why)));
 }
 
 // Decimal digits only: no sign, no space, at most 65535.
@@ -106,14 +106,14 @@ absl::StatusOr<HostUrl> ParseHostUrl(std::string_view text) {
     return Bad(text, "the scheme is neither http nor https");
   }
   std::string_view host = text.substr(slashes + 3);
+  if (host.find('@') != std::string_view::npos)
+    return Bad(text, "a user name does not belong here");
   const size_t end = std::min(host.find_first_of("/?#"), host.size());
   if (end != host.size() && host.substr(end) != "/") {
     return Bad(text,
                "a path, query or fragment does not belong here; the route is an option of its own");
   }
   host = host.substr(0, end);
-  if (host.find('@') != std::string_view::npos)
-    return Bad(text, "a user name does not belong here");
 
   result.port = result.tls ? 443 : 80;
   const size_t colon = host.rfind(':');
@@ -150,8 +150,7 @@ absl::StatusOr<std::string> HostName(std::string_view text, std::string_view sch
   std::string whole(text);
   if (text.find("://") == std::string_view::npos && !UnixPathOf(text).has_value()) {
     if (text.find(':') == std::string_view::npos) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "host \"", internal::Piece(text), "\": neither http(s)://HOST[:PORT] nor HOST:PORT"));
+      return Bad(text, "neither http(s)://HOST[:PORT] nor HOST:PORT");
     }
     whole = absl::StrCat(internal::Piece(scheme), "://", whole);
   }
@@ -168,13 +167,14 @@ std::string NormalName(std::string_view name) {
 absl::StatusOr<ListenAddress> ParseListenAddress(std::string_view text) {
   const auto bad = [text](std::string_view why) {
     return absl::InvalidArgumentError(
-        absl::StrCat("address \"", internal::Piece(text), "\": ", internal::Piece(why)));
+        absl::StrCat("address \"", WithoutUserInfo(text), "\": ", internal::Piece(why)));
   };
   const size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) return bad("no port; expected host:port");
   const std::optional<uint16_t> port = ParsePort(text.substr(colon + 1));
   if (!port.has_value()) return bad("the port is not in 0..65535");
   std::string_view host = text.substr(0, colon);
+  if (host.find('@') != std::string_view::npos) return bad("a user name does not belong here");
   if (!host.empty() && host.front() == '[') {
     if (host.size() < 3 || host.back() != ']') return bad("unbalanced brackets");
     const std::optional<std::string> address = ReadIpv6(host.substr(1, host.size() - 2));
@@ -196,8 +196,8 @@ bool IsIpAddress(const std::string& text) {
 absl::Status CheckDialAddress(const std::string& address) {
   if (UnixPathOf(address).has_value()) return ParseHostUrl(address).status();
   if (address.empty() || IsIpAddress(address)) return absl::OkStatus();
-  return absl::InvalidArgumentError(
-      absl::StrCat("address \"", address, "\": neither an IP address nor unix:/PATH"));
+  return absl::InvalidArgumentError(absl::StrCat("address \"", WithoutUserInfo(address),
+                                                 "\": neither an IP address nor unix:/PATH"));
 }
 
 absl::StatusOr<std::string> ListenAddressOf(std::string_view name) {
@@ -207,6 +207,16 @@ absl::StatusOr<std::string> ListenAddressOf(std::string_view name) {
   const bool v6 = url->host.find(':') != std::string::npos;
   return v6 ? absl::StrCat("[", url->host, "]:", url->port)
             : absl::StrCat(url->host, ":", url->port);
+}
+
+std::string WithoutUserInfo(std::string_view text) {
+  // Take the last @, because a password that was not percent-encoded may contain any character.
+  const size_t at = text.rfind('@');
+  const bool is_path = text.starts_with('/') || text.find("unix:/") < text.find('@');
+  if (at == std::string_view::npos || text.find(':') > at || is_path) return std::string(text);
+  const size_t slashes = text.find("://");
+  return absl::StrCat(internal::Piece(text.substr(0, slashes < at ? slashes + 3 : 0)), "(hidden)",
+                      internal::Piece(text.substr(at)));
 }
 
 }  // namespace grid

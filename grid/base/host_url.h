@@ -58,6 +58,9 @@ bool IsIpAddress(const std::string& text);
 // "host:port" or the Unix socket of a node's name: its default address to listen on.
 absl::StatusOr<std::string> ListenAddressOf(std::string_view name);
 
+// For messages: a URL, or USER:PASSWORD@HOST, with "(hidden)" in place of its user information.
+std::string WithoutUserInfo(std::string_view text);
+
 // An HTTP client has the number of its connection behind its name, as in "http #17". No other name has a
 // space.
 inline std::string_view WithoutConnectionNumber(std::string_view name) {

@@ -29,7 +29,8 @@ constexpr std::string NodeOptions::*kTlsOptions[] = {&NodeOptions::etcd_ca, &Nod
 
 absl::Status Wrong(const std::string& why) { return absl::InvalidArgumentError(why); }
 absl::Status WrongDirectory(const NodeOptions& options, absl::string_view why) {
-  return Wrong(absl::StrCat("NodeOptions::directory ", options.directory, ": ", why));
+  return Wrong(
+      absl::StrCat("NodeOptions::directory ", WithoutUserInfo(options.directory), ": ", why));
 }
 
 // What nothing would look at was meant for another directory.
@@ -51,6 +52,10 @@ absl::Status CheckEtcdOptions(const NodeOptions& options) {
 
 // Where etcd is.
 absl::StatusOr<std::vector<std::string>> EtcdEndpoints(const NodeOptions& options) {
+  if (absl::StrContains(options.directory, '@')) {
+    return WrongDirectory(
+        options, "a login belongs in NodeOptions::etcd_user and NodeOptions::etcd_password_file");
+  }
   std::vector<std::string> endpoints;
   absl::string_view addresses = options.directory;
   const bool tls = absl::ConsumePrefix(&addresses, kTlsEtcd);

@@ -34,8 +34,8 @@ absl::StatusOr<std::string> KubernetesOrigin(const NodeOptions& options) {
   }
   absl::StatusOr<std::string> origin = HostName(server, "https");
   if (origin.ok() && origin->starts_with("https://")) return origin;
-  return absl::InvalidArgumentError(
-      absl::StrCat("NodeOptions::kubernetes_server ", server, ": not https://HOST:PORT"));
+  return absl::InvalidArgumentError(absl::StrCat(
+      "NodeOptions::kubernetes_server ", WithoutUserInfo(server), ": not https://HOST:PORT"));
 }
 
 }  // namespace

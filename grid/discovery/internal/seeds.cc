@@ -78,7 +78,8 @@ bool IsDiscoverySeed(std::string_view text) {
 absl::StatusOr<DiscoverySeed> ParseDiscoverySeed(const std::string& text) {
   absl::StatusOr<DiscoverySeed> seed = ParseSeedText(text);
   if (seed.ok()) return seed;
-  return absl::InvalidArgumentError(absl::StrCat(text, ": ", seed.status().message()));
+  return absl::InvalidArgumentError(
+      absl::StrCat(WithoutUserInfo(text), ": ", seed.status().message()));
 }
 
 }  // namespace grid::internal
