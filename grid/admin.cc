@@ -29,9 +29,18 @@ namespace {
 
 using Response = boost::asio::awaitable<Page>;
 
+// Whether the node shows nothing to a caller without credentials. A client has those of its servers.
+bool IsSecured(const Subject& subject) {
+  const auto core = internal::CoreAccess::Of(subject.manager());
+  const ManagerOptions& options = core->context().options;
+  return core->context().credentials.AreRequired() ||
+         (options.client && !options.tls.certificate_file.empty());
+}
+
 struct Asked {
   const PageRequest& request;
   const Subject& subject;
+  const Operations& operations;
   Console& console;
 };
 
@@ -64,23 +73,42 @@ Response Status(const Asked& asked) {
   return AtOnce({.content_type = "application/json", .body = SerializeJson(status) + "\n"});
 }
 
+// Serves a page that shows members, names, clients or calls.
+Response Confidential(const Asked& asked, Response (*serve)(const Asked&)) {
+  const PageRequest& request = asked.request;
+  if (!request.exposed || !IsSecured(asked.subject)) return serve(asked);
+  // The console first asks without a token, which is no attempt to log.
+  if (!request.token.empty() &&
+      asked.operations.CheckConsoleToken(request.token, request.from).ok())
+    return serve(asked);
+  return AtOnce(
+      {.status = 403,
+       .body = !asked.operations.has_token()
+                   ? "this page needs an admin token, so give the node --admin-token-file\n"
+               : request.token.empty() ? "this page needs the admin token\n"
+                                       : "wrong admin token\n"});
+}
+
 struct Route {
   const char* path;
   Response (*serve)(const Asked&);
-  bool post = false;
+  enum { kPlain, kConfidential, kPost } kind = kPlain;
 };
 constexpr Route kRoutes[] = {
     {"/healthz", [](const Asked&) { return AtOnce({.body = "ok\n"}); }},
     {"/readyz", Readiness},
     {"/metrics", Metrics},
-    {"/status.json", Status},
+    {"/status.json", Status, Route::kConfidential},
     {"/", [](const Asked&) { return AtOnce(Console::Frame()); }},
     {"/console", [](const Asked&) { return AtOnce(Console::Frame()); }},
-    {"/cluster.json", [](const Asked& asked) { return asked.console.Cluster(); }},
-    {"/names.json", [](const Asked& asked) { return asked.console.Names(); }},
-    {"/calls", [](const Asked& asked) { return asked.console.Calls(asked.request); }},
+    {"/cluster.json", [](const Asked& asked) { return asked.console.Cluster(); },
+     Route::kConfidential},
+    {"/names.json", [](const Asked& asked) { return asked.console.Names(); }, Route::kConfidential},
+    {"/calls", [](const Asked& asked) { return asked.console.Calls(asked.request); },
+     Route::kConfidential},
     {"/in-flight.json", [](const Asked& asked) { return asked.console.InFlight(asked.request); }},
-    {"/operate", [](const Asked& asked) { return asked.console.Operate(asked.request); }, true},
+    {"/operate", [](const Asked& asked) { return asked.console.Operate(asked.request); },
+     Route::kPost},
 };
 
 Response PageOf(const Asked& asked) {
@@ -88,8 +116,10 @@ Response PageOf(const Asked& asked) {
   for (const Route& route : kRoutes) {
     absl::StrAppend(&known, " ", route.path);
     if (asked.request.path != route.path) continue;
-    if (asked.request.post == route.post) return route.serve(asked);
-    return AtOnce({.status = 405, .body = route.post ? "only POST\n" : "only GET and HEAD\n"});
+    if (const bool post = route.kind == Route::kPost; post != asked.request.post)
+      return AtOnce({.status = 405, .body = post ? "only POST\n" : "only GET and HEAD\n"});
+    return route.kind == Route::kConfidential ? Confidential(asked, route.serve)
+                                              : route.serve(asked);
   }
   return AtOnce({.status = 404,
                  .body = absl::StrCat("no such page on this admin port; calls and gridctl go to "
@@ -106,9 +136,12 @@ Response PageOf(const Asked& asked) {
 // | /console, / | a page that shows the whole cluster and keeps itself fresh; it reads those below |
 // | /cluster.json /names.json /calls /in-flight.json /operate | console.h |
 //
-// Both must outlive the server.
-AdminServer::Handler AdminPages(const Subject& subject, Console& console) {
-  return [&](const PageRequest& request) { return PageOf({request, subject, console}); };
+// The arguments must outlive the server.
+AdminServer::Handler AdminPages(const Subject& subject, const Operations& operations,
+                                Console& console) {
+  return [&](const PageRequest& request) {
+    return PageOf({request, subject, operations, console});
+  };
 }
 
 }  // namespace
@@ -182,8 +215,8 @@ class Admin::Parts {
 
     internal::CoreAccess::Of(subject_.manager())->settings().Add(token_file);
     console_.emplace(subject_, *operations_, server_->executor());
-    status =
-        internal::CreateThreads([this] { server_->Start(admin::AdminPages(subject_, *console_)); });
+    status = internal::CreateThreads(
+        [this] { server_->Start(admin::AdminPages(subject_, *operations_, *console_)); });
     if (!status.ok()) return status;
     reporter_->Open(server_->executor(), [this] { return console_->ReportProgram(); });
     asio::co_spawn(server_->executor(), console_->Watch(), asio::detached);
@@ -202,7 +235,7 @@ class Admin::Parts {
         options_.address, {.hosts = options_.hosts, .origins = options_.origins});
     if (!server.ok()) return OptionError(server.status().code(), "address", server.status());
     server_ = *std::move(server);
-    if (server_->open_to_all()) {
+    if (server_->open_to_all() && !admin::IsSecured(subject_)) {
       log_->Log(
           LogLevel::kWarning,
           absl::StrCat("--admin ", options_.address,

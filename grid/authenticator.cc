@@ -31,10 +31,10 @@ class StaticAuthenticator final : public Authenticator {
   absl::StatusOr<CallerIdentity> Identify(std::string_view token, std::string_view host) override {
     return is_open() ? CallerIdentity() : Authenticator::Identify(token, host);
   }
-
- private:
+  const std::vector<std::string>& tokens() const { return tokens_; }
   bool is_open() const { return tokens_.empty() || tokens_[0].empty(); }
 
+ private:
   const std::vector<std::string> tokens_;
 };
 
@@ -58,6 +58,16 @@ class FileAuthenticator final : public internal::RevocableAuthenticator {
 };
 
 }  // namespace
+
+bool internal::AcceptsNoToken(const Authenticator* authenticator) {
+  const auto* const fixed = dynamic_cast<const StaticAuthenticator*>(authenticator);
+  return fixed != nullptr && (fixed->is_open() || CheckAgainst(fixed->tokens(), "").ok());
+}
+
+bool internal::SendsNoToken(const Authenticator* authenticator) {
+  const auto* const fixed = dynamic_cast<const StaticAuthenticator*>(authenticator);
+  return fixed != nullptr && fixed->is_open();
+}
 
 absl::StatusOr<CallerIdentity> Authenticator::Identify(std::string_view token,
                                                        std::string_view host) {

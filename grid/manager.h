@@ -75,7 +75,8 @@ class Manager final : public Registrar {
   // "unix:/run/store.sock") and returns the port, 0 for a Unix socket, whose file follows the
   // umask. Empty: the host and port of our own name. If our name is https, the connections use TLS.
   // With an `address` and no certificate they don't: then a proxy in front must terminate TLS.
-  // kInvalidArgument if ManagerOptions::tls asks for TLS but the connections would be plaintext.
+  // kInvalidArgument if ManagerOptions::tls asks for TLS but the connections would be plaintext, or
+  // if the address is beyond loopback and callers need no credentials (ManagerOptions::insecure).
   // May be called for several addresses. kFailedPrecondition before Start, and for a client.
   absl::StatusOr<uint16_t> Listen(const std::string& address = {});
 

@@ -287,7 +287,10 @@ absl::Status Node::Start() {
 
 absl::Status Node::Check() {
   absl::Status status = Prepare();
-  if (status.ok()) status = internal::InNodeOptions(internal::CoreAccess::Of(*manager_)->Check());
+  if (status.ok()) {
+    status = internal::InNodeOptions(
+        internal::CoreAccess::Of(*manager_)->Check(inside_->options.listen));
+  }
   NoteFailedStart(status.ok() ? absl::FailedPreconditionError("Check was called in its place")
                               : status)
       .IgnoreError();

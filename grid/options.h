@@ -163,7 +163,7 @@ struct TlsFiles {
   std::string certificate_file = {};
   std::string key_file = {};
   std::string ca_file = {};  // trusted authorities, and no others; empty: the system's
-  bool require_client_certificate = false;  // as a server
+  bool require_client_certificate = false;  // as a server; listening then needs a ca_file
   std::string key_passphrase = {};          // where key_file is encrypted
   // A member that dials with a certificate is accepted only if that certificate is valid for the
   // host in its name. This accepts any certificate of the CA, for proxies that present their own.
@@ -184,7 +184,7 @@ struct ManagerOptions {
   bool client = false;
   // Path of the WebSocket on every host.
   std::string route = "/minio/grid/v1";
-  // Shown to peers and demanded from them; empty: nothing shown, everybody accepted.
+  // Shown to peers and demanded from them; empty: none is shown or demanded (see `insecure`).
   std::string token = {};
   // Makes and checks tokens instead (grid/authenticator.h); `token` must be empty then. Null:
   // `token` counts.
@@ -293,6 +293,11 @@ struct ManagerOptions {
   // keeps state for them (grid/docs/caller-state.md). A client's own move_on_drain takes precedence.
   // Not set: it asks if the program has called WatchPeers, and the server has no drain delay.
   std::optional<bool> keep_clients_on_drain = {};
+
+  // Lets a server listen beyond loopback although its callers need neither a token nor a certificate,
+  // and lets a client with `tls` files send its token to an http name. Set it only if something else
+  // protects the connections, such as a service mesh (grid/docs/security.md).
+  bool insecure = false;
 };
 
 }  // namespace grid

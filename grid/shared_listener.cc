@@ -6,6 +6,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/host_url.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/manager/check_options.h"
 #include "grid/runtime/manager/manager_core.h"
@@ -36,6 +37,11 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
     if (options.route.empty() || options.route[0] != '/') {
       return absl::InvalidArgumentError("ManagerOptions::route must be a path that begins with /");
     }
+    const std::lock_guard life(life_mutex_);
+    if (!exposed_at_.empty()) {
+      absl::Status safe = manager->context().credentials.CheckMayBeExposed(exposed_at_);
+      if (!safe.ok()) return safe;
+    }
     const std::lock_guard lock(mutex_);
     std::weak_ptr<ManagerCore>& holder = routes_[options.route];
     const std::shared_ptr<ManagerCore> other = holder.lock();
@@ -61,10 +67,9 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
 
   absl::StatusOr<uint16_t> Start(const std::string& address) {
     if (Inherited()) return InheritedError();
-    if (options_.tls.require_client_certificate && !tls()) {
+    if (absl::Status secure = internal::CheckListensWithTls(options_.tls, "https://"); !secure.ok())
       return absl::InvalidArgumentError(
-          "SharedListenerOptions::tls: require_client_certificate needs a certificate_file");
-    }
+          absl::StrCat("SharedListenerOptions::tls: ", secure.message()));
     auto network = MakeBeastNetwork(internal::TlsOptionsOf(options_.tls), TransportLimits(),
                                     SocketOptions(), options_.clock, options_.log);
     if (!network.ok()) return network.status();
@@ -89,9 +94,14 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
                                                ? "the listener has been started already"
                                                : "the listener has been stopped");
     }
+    request.if_exposed = CheckRoutesMayBeExposed(address);
     auto listener = (*network)->Listen(std::move(request));
     if (!listener.ok()) return listener.status();
     listener_ = *std::move(listener);
+    if (!listener_->only_loopback() && !UnixPathOf(address).has_value() &&
+        !options_.tls.require_client_certificate) {
+      exposed_at_ = address;
+    }
     phase_ = Phase::kRunning;
     loops_.Start();
     return listener_->port();
@@ -128,6 +138,16 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
     return tls() ? absl::OkStatus() : internal::CheckListensWithTls(manager.tls, manager.local);
   }
 
+  absl::Status CheckRoutesMayBeExposed(const std::string& address) const {
+    const std::lock_guard lock(mutex_);
+    absl::Status status;
+    for (const auto& [route, holder] : routes_) {
+      if (const std::shared_ptr<ManagerCore> manager = holder.lock())
+        status.Update(manager->context().credentials.CheckMayBeExposed(address));
+    }
+    return status;
+  }
+
   absl::StatusOr<TakeConnection> Pick(std::string_view path) {
     std::shared_ptr<ManagerCore> manager;
     {
@@ -160,7 +180,9 @@ class SharedListener::Core final : public std::enable_shared_from_this<Core> {
   std::map<std::string, std::weak_ptr<ManagerCore>> routes_ ABSL_GUARDED_BY(mutex_);
   std::map<std::string, uint64_t> refused_ ABSL_GUARDED_BY(mutex_);
 
-  std::mutex life_mutex_;  // of Start and Stop, which waits with it
+  std::mutex life_mutex_;  // of AddRoute, Start and Stop, which waits with it
+  // The address, if other machines can connect to it without a certificate.
+  std::string exposed_at_ ABSL_GUARDED_BY(life_mutex_);
   Phase phase_ ABSL_GUARDED_BY(life_mutex_) = Phase::kNew;
   IoLoops loops_;
   std::unique_ptr<Listener> listener_ ABSL_GUARDED_BY(life_mutex_);

@@ -54,15 +54,16 @@ class SharedListener {
   // handshake. May be called before or after Start. The manager keeps its connections even when the
   // listener stops. Errors:
   //   kInvalidArgument: the scheme of the manager's name (http or https) does not match the
-  //     listener's use of TLS, or the manager's route is not a path.
+  //     listener's use of TLS, the manager's route is not a path, or the listener is beyond
+  //     loopback and callers need no credentials (ManagerOptions::insecure).
   //   kAlreadyExists: another manager has the route.
   absl::Status AddRoute(Manager& manager);
   // kNotFound when the route is not this manager's.
   absl::Status RemoveRoute(Manager& manager);
 
   // Listens on "10.0.0.1:9000", "[::1]:9000" or ":9000" and returns the port. Errors are those of
-  // Manager::Start for the certificates and those of Manager::Listen for the address. Fails with
-  // kFailedPrecondition if the listener was started or stopped before.
+  // Manager::Start for the certificates and those of Manager::Listen for the address and for each
+  // route. Fails with kFailedPrecondition if the listener was started or stopped before.
   absl::StatusOr<uint16_t> Start(const std::string& address);
 
   // Closes the port, and the connections that no manager has got yet; returns when that is done.

@@ -23,6 +23,7 @@
 
 #include "absl/strings/str_format.h"
 #include "bench/common/flags.h"
+#include "bench/common/insecure.h"
 #include "bench/common/listing.h"
 #include "bench/common/pages.h"
 #include "bench/common/program.h"
@@ -351,7 +352,7 @@ class DefaultSystem final : public System {
 
   absl::Status Serve(const Place& place) override {
     BlockStop();
-    ManagerOptions options{.local = ServerName(place), .log = NullLog()};
+    auto options = Insecure(ManagerOptions{.local = ServerName(place), .log = NullLog()});
     options.tls = {.certificate_file = place.certificate, .key_file = place.certificate};
     Manager manager(std::move(options));
     absl::Status status = RegisterHandlers(manager, server_flags_);

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "bench/common/address.h"
+#include "bench/common/insecure.h"
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
 #include "bench/e2e/grid_actors.h"
@@ -63,7 +64,7 @@ class GridSystem final : public System {
     options.worker_threads = workers_;
     options.sockets = sockets_;
     options.count_calls = count_calls_;
-    Manager manager(std::move(options));
+    Manager manager(Insecure(std::move(options)));
     absl::Status status = RegisterBenchHandlers(manager);
     status.Update(manager.AddPeer(ClientName(manager.local())));
     const auto actors = ActorNode::Make(manager, manager.local(), threads.at(0));

@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "bench/common/address.h"
+#include "bench/common/insecure.h"
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
 #include "grid/manager.h"
@@ -216,7 +217,7 @@ class FileSystem final : public System {
  private:
   absl::Status ServeGrid(const Place& place, const MemoryFile& file) const {
     BlockStop();
-    Manager manager({.local = "http://" + place.address, .log = NullLog()});
+    Manager manager(Insecure(ManagerOptions{.local = "http://" + place.address, .log = NullLog()}));
     absl::Status status = kGet.Register(
         manager, [&](const uint64_t& size, TypedStream<Range, NoPayload>& out, RequestContext&) {
           return SendByGrid(file, out, size, flags_.unchecked, Forever);

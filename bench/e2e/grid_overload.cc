@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "bench/common/insecure.h"
 #include "bench/common/overload.h"
 #include "grid/manager.h"
 
@@ -40,7 +41,7 @@ class GridOverload final : public OverloadSystem {
 
  private:
   absl::Status Listen(const std::string& address, Disk& disk) override {
-    server_ = std::make_unique<Manager>(ManagerOptions{.local = "http://" + address});
+    server_ = std::make_unique<Manager>(Insecure(ManagerOptions{.local = "http://" + address}));
     const auto handler = [&disk](BytesView request,
                                  RequestContext& context) -> absl::StatusOr<Buffer> {
       if (!disk.Use(context.deadline())) return absl::DeadlineExceededError("the disk is busy");

@@ -21,6 +21,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "bench/common/address.h"
+#include "bench/common/insecure.h"
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
 #include "grid/quorum_stream.h"
@@ -170,7 +171,7 @@ class GridUploads final : public System {
 
   absl::Status Serve(const Place& place) override {
     BlockStop();
-    Manager manager({.local = "http://" + place.address, .log = NullLog()});
+    Manager manager(Insecure(ManagerOptions{.local = "http://" + place.address, .log = NullLog()}));
     using HandlerStream = decltype(kObject)::HandlerStream;
     absl::Status status = kObject.Register(
         manager, [&](const HangPlan& plan, HandlerStream stream, RequestContext& context) {

@@ -10,6 +10,7 @@
 #include <thread>
 
 #include "absl/strings/str_cat.h"
+#include "bench/common/insecure.h"
 
 namespace grid::bench {
 namespace {
@@ -143,10 +144,12 @@ Buffer MakeMessage(const Transfer& transfer, size_t size) {
 
 StoreNode::StoreNode(const std::string& server, bool actors, bool client) : server_(server) {
   const std::string local = client ? "" : server;
+  const auto options = Insecure(ManagerOptions{.local = local, .client = client});
   if (actors) {
-    node_.emplace(NodeOptions{.local = local, .members = {server}, .client = client});
+    node_.emplace(
+        NodeOptions{.local = local, .members = {server}, .client = client, .manager = options});
   } else {
-    manager_.emplace(ManagerOptions{.local = local, .client = client});
+    manager_.emplace(options);
   }
 }
 

@@ -30,6 +30,7 @@ struct PageRequest {
   std::string token = {};  // of "Authorization: Bearer"
   std::string body = {};
   std::string from = {};  // the sender's IP address
+  bool exposed = false;   // it has arrived at a port that listens beyond loopback
 
   // The value of `key` in the query; 0 if it is missing or no number.
   uint64_t Number(std::string_view key) const;
@@ -44,7 +45,7 @@ struct AllowedSites {
 
 using AdminHttpRequest = boost::beast::http::request<boost::beast::http::string_body>;
 
-// The request without `from`, or the page that refuses it.
+// The request without `from` and `exposed`, or the page that refuses it.
 std::variant<PageRequest, Page> ReadPageRequest(const AdminHttpRequest& request,
                                                 const AllowedSites& allowed);
 

@@ -223,11 +223,12 @@ class AdminServer::Impl {
   }
 
   asio::awaitable<Page> Ask(const Request& request, const AllowedSites& allowed,
-                            const std::string& from) {
+                            const std::string& from, bool exposed) {
     std::variant<PageRequest, Page> read = ReadPageRequest(request, allowed);
     if (Page* const refusal = std::get_if<Page>(&read)) co_return std::move(*refusal);
     PageRequest& asked = std::get<PageRequest>(read);
     asked.from = from;
+    asked.exposed = exposed;
     Page page = co_await handler_(asked);
     if (page.parts != nullptr && endless_.size() + endless_mounted_ >= kMaxEndlessPages) {
       page = {.status = 503,
@@ -247,7 +248,7 @@ class AdminServer::Impl {
       if (evictable_.remove(connection) > 0) evictable_.push_back(connection);
       const std::string from =
           connection->channel.socket().remote_endpoint(error).address().to_string();
-      Page page = co_await Ask(parser.get(), allowed_, from);
+      Page page = co_await Ask(parser.get(), allowed_, from, !only_loopback_);
       if (closing_) co_return;
       if (page.parts != nullptr) {
         evictable_.remove(connection);
@@ -266,7 +267,8 @@ class AdminServer::Impl {
     Page page{.status = 413,
               .body = absl::StrCat("the request is too large: the limits are ", kMaxBody,
                                    " bytes for the body, and ", kMaxField, " for a field\n")};
-    if (request.has_value()) page = co_await Ask(*request, allowed_mounted_, mounted.from);
+    if (request.has_value())
+      page = co_await Ask(*request, allowed_mounted_, mounted.from, /*exposed=*/false);
     const bool is_head = mounted.method == "HEAD";
     bool more = page.parts != nullptr && !is_head;
     ++endless_mounted_;

@@ -4,7 +4,7 @@
 //
 // | what        | argument                     | allowed for                                  |
 // |-------------|------------------------------|----------------------------------------------|
-// | log-level   | the level; empty: only asks  | every caller                                 |
+// | log-level   | the level; empty: only asks  | see ManagerCore::CheckMayAdminister          |
 // | drain       |                              | members, operators, and with the admin token |
 // | stop        | an actor of that node        | the same                                     |
 // | add, remove | a member                     | the same                                     |
@@ -42,7 +42,7 @@ struct Operated {
 };
 
 inline constexpr SingleHandler<Operation, Operated> kOperate{internal::reserved::kOperate};
-// Does what SIGHUP does, for everybody who may connect. Not an Operation, as it blocks.
+// Does what SIGHUP does, for the same callers as log-level. Not an Operation, as it blocks.
 inline constexpr SingleHandler<NoPayload, Operated> kReload{internal::reserved::kReload};
 
 inline std::map<std::string, LogLevel> LogLevels() {

@@ -75,9 +75,14 @@ absl::Status Operations::Serve() {
       });
   status.Update(
       kReload.Register(subject_.manager(), [self](const NoPayload&, RequestContext& context) {
-        return internal::Intercepted(context, CallAction::kReload, "", [&] {
-          return self->Reload("reload by " + context.caller().host);
-        });
+        return internal::Intercepted(
+            context, CallAction::kReload, "", [&]() -> absl::StatusOr<Operated> {
+              const absl::Status allowed =
+                  internal::CoreAccess::Of(self->subject_.manager())
+                      ->CheckMayAdminister(context.caller(), CallAction::kReload);
+              if (!allowed.ok()) return allowed;
+              return self->Reload("reload by " + context.caller().host);
+            });
       }));
   return status;
 }
@@ -121,6 +126,14 @@ absl::Status Operations::CheckConsoleToken(std::string_view token, const std::st
   return allowed;
 }
 
+absl::Status Operations::CheckCaller(const Operation& operation, const Caller& caller) const {
+  if (caller.IsMemberOrOperator()) return absl::OkStatus();
+  if (operation.what != "log-level") return CheckToken(operation.token);
+  if (operation.argument.empty()) return absl::OkStatus();
+  return internal::CoreAccess::Of(subject_.manager())
+      ->CheckMayAdminister(caller, CallAction::kLogLevel);
+}
+
 Operations::Outcome Operations::Answer(const Operation& operation,
                                        const RequestContext& context) const {
   const CallAction action = ActionOf(operation);
@@ -129,8 +142,7 @@ Operations::Outcome Operations::Answer(const Operation& operation,
                                  : operation.argument;
   const auto report = internal::InterceptInHandler(context, action, target);
   if (!report.ok()) co_return report.status();
-  const bool needs_token = !context.caller().IsMemberOrOperator() && operation.what != "log-level";
-  const absl::Status allowed = needs_token ? CheckToken(operation.token) : absl::OkStatus();
+  const absl::Status allowed = CheckCaller(operation, context.caller());
   Outcome outcome = allowed.ok() ? Perform(operation) : Refusal(allowed);
   absl::StatusOr<Operated> done = co_await std::move(outcome);
   report->Send(done.status());

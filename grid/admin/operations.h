@@ -40,6 +40,7 @@ class Operations : public std::enable_shared_from_this<Operations> {
 
  private:
   absl::Status CheckToken(std::string_view token) const;
+  absl::Status CheckCaller(const Operation& operation, const Caller& caller) const;
   absl::StatusOr<Operated> Reload(const std::string& cause);
   Outcome Answer(const Operation& operation, const RequestContext& context) const;
   Outcome Perform(const Operation& operation) const;

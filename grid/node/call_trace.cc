@@ -17,6 +17,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/error_kind.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "handlers/internal/interceptor_chain.h"
 #include "handlers/internal/reserved_ids.h"
 
 namespace grid::internal {
@@ -180,9 +181,22 @@ class Others : public std::enable_shared_from_this<Others> {
   bool ended_ = false;
 };
 
+absl::Status CheckMayTrace(Manager& manager, const RequestContext& context) {
+  const std::shared_ptr<ManagerCore> core = CoreAccess::Of(manager);
+  absl::Status allowed = core->CheckMayAdminister(context.caller(), CallAction::kTrace);
+  if (!allowed.ok()) {
+    const CallRoute route =
+        RouteOf(CallRoute::Kind::kStream, context.handler(), context.subroute());
+    core->context().server_interceptors.AuditRefusal(InterceptedCall(context.caller(), route),
+                                                     allowed);
+  }
+  return allowed;
+}
+
 asio::awaitable<absl::Status> Serve(Manager& manager, const TraceQuestion& question,
                                     TypedStream<TracedCalls, NoPayload>& stream,
                                     RequestContext& context) {
+  if (absl::Status allowed = CheckMayTrace(manager, context); !allowed.ok()) co_return allowed;
   auto trace = CallTrace::Begin(manager, question, co_await asio::this_coro::executor);
   absl::Status status = trace.status();
   while (status.ok() && !context.cancelled() && !context.draining()) {

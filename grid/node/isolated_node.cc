@@ -22,6 +22,7 @@ std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kind
                               const std::string& local) -> ActorSystem& {
     const auto connect = [&] {
       NodeOptions options = internal::ClientOptionsFrom(settings, local);
+      options.manager.insecure = true;  // its member may have a CA and yet dial http names
       // Stay within IsolatedProcessesOptions::start and stop. A client that is late keeps trying.
       options.start_timeout = std::chrono::seconds(5);
       options.drain_timeout = std::chrono::seconds(2);

@@ -5,6 +5,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -248,9 +249,10 @@ namespace internal {
 
 const char* DefaultScheme(const NodeOptions& options) {
   const bool only_dials = options.client || options.local.empty();
-  const bool tls = !options.tls_cert.empty() || !options.manager.tls.certificate_file.empty() ||
-                   (only_dials && !options.tls_ca.empty()) ||
-                   absl::StartsWithIgnoreCase(options.local, "https://");
+  const bool tls =
+      !options.tls_cert.empty() || !options.manager.tls.certificate_file.empty() ||
+      (only_dials && !(options.tls_ca.empty() && options.manager.tls.ca_file.empty())) ||
+      absl::StartsWithIgnoreCase(options.local, "https://");
   return tls ? "https" : "http";
 }
 
@@ -411,6 +413,15 @@ absl::StatusOr<ManagerOptions> MakeManagerOptions(const NodeOptions& options) {
   return made;
 }
 
+bool IsProtection(std::string_view option) {
+  constexpr std::string_view kProtections[] = {
+      "token",           "token_file",   "client_token_file", "operator_token_file",
+      "jwt_secret_file", "jwt_audience", "minio_credentials", "tls_cert",
+      "tls_key",         "tls_ca",       "mutual_tls",        "access_rules",
+      "etcd_ca",         "consul_ca"};
+  return std::ranges::count(kProtections, option) > 0;
+}
+
 absl::Status InNodeOptions(const absl::Status& status) {
   return {
       status.code(),
@@ -426,6 +437,9 @@ absl::Status InNodeOptions(const absl::Status& status) {
                            {"ManagerOptions::allowed_origins", "NodeOptions::allowed_origins"},
                            {"ManagerOptions::client_authenticator and operator_authenticator",
                             "NodeOptions::client_token_file and NodeOptions::operator_token_file"},
+                           {"ManagerOptions::token or tls.require_client_certificate",
+                            "NodeOptions::token_file or NodeOptions::mutual_tls"},
+                           {"ManagerOptions::insecure", "NodeOptions::manager.insecure"},
                            {"ManagerOptions::local", "NodeOptions::local"},
                            {"ManagerOptions::cluster", "NodeOptions::cluster"},
                            {"ManagerOptions::route", "NodeOptions::route"},

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -32,6 +33,12 @@ absl::Status Tidy(NodeOptions* options);
 
 // kInvalidArgument names the option that is wrong. The token file is read now and when it changes.
 absl::StatusOr<ManagerOptions> MakeManagerOptions(const NodeOptions& options);
+
+// Whether an empty value would switch a protection off, as after a script has passed an unset variable.
+// `option`: a name of NodeOptionTable, or "token".
+bool IsProtection(std::string_view option);
+inline constexpr char kEmptyProtection[] =
+    "is empty, which would switch it off; give it a value, or leave it out";
 
 // A status of the Manager or of a directory, with the names of options replaced by the Node's.
 absl::Status InNodeOptions(const absl::Status& status);

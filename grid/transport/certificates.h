@@ -51,6 +51,7 @@ class Certificates : public std::enable_shared_from_this<Certificates> {
   // Null without a certificate of our own.
   TlsContext ForListening();
   bool has_own() const { return !options_.certificate_file.empty(); }
+  bool requires_client_certificate() const { return options_.require_client_certificate; }
   bool verify_server() const { return options_.verify_server; }
   // When our own certificate expires, or one that it depends on: of its chain, or its CA.
   std::optional<WallTime> Expiry();

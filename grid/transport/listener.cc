@@ -323,8 +323,24 @@ absl::StatusOr<std::unique_ptr<Listener>> StartListener(std::shared_ptr<const Be
     return absl::UnavailableError(
         absl::StrCat("can't listen on ", shared->address, ": ", ec.message()));
   }
+  const bool certified = shared->tls && config->certificates->requires_client_certificate();
+  if (!shared->if_exposed.ok() && !certified &&
+      !std::ranges::all_of(cores, &ListenerCore::is_loopback)) {
+    return shared->if_exposed;
+  }
   for (const auto& core : cores) core->Accept();
   return std::make_unique<BeastListener>(std::move(cores));
+}
+
+bool IsLocalAddress(const std::string& address) {
+  if (UnixPathOf(address).has_value()) return true;
+  const absl::StatusOr<ListenAddress> parsed = ParseListenAddress(address);
+  if (!parsed.ok() || parsed->host.empty()) return false;
+  asio::io_context io;
+  const absl::StatusOr<std::vector<tcp::endpoint>> endpoints = Endpoints(*parsed, io);
+  return endpoints.ok() && std::ranges::all_of(*endpoints, [](const tcp::endpoint& endpoint) {
+           return endpoint.address().is_loopback();
+         });
 }
 
 }  // namespace grid::internal

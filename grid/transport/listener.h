@@ -4,6 +4,7 @@
 #define GRID_GRID_TRANSPORT_LISTENER_H_
 
 #include <memory>
+#include <string>
 
 #include "absl/status/statusor.h"
 #include "grid/transport/beast_config.h"
@@ -15,6 +16,9 @@ namespace grid::internal {
 // certificate; kUnavailable: the system refused, with its reason.
 absl::StatusOr<std::unique_ptr<Listener>> StartListener(std::shared_ptr<const BeastConfig> config,
                                                         ListenRequest request);
+
+// Whether `address` is a Unix socket, or has only loopback addresses. It looks up a name, and binds nothing.
+bool IsLocalAddress(const std::string& address);
 
 }  // namespace grid::internal
 

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/cord.h"
 #include "grid/base/clock.h"
@@ -237,6 +238,9 @@ struct ListenRequest {
   std::function<TakePlainRequest(std::string_view path)> find_plain = nullptr;
   // If set, it chooses among `ios` for each connection that has arrived. Only for networks of sockets.
   std::function<asio::io_context&(Admission&)> choose_io = nullptr;
+  // An error fails Listen if it binds an address beyond loopback and requires no client certificates.
+  // Only for networks of sockets.
+  absl::Status if_exposed = {};
 };
 
 class Listener {

@@ -54,11 +54,37 @@ Credentials::Credentials(const ManagerOptions& options)
       operators_(options.operator_authenticator),
       // A network of the program's does not use ManagerOptions::tls.
       requires_certificate_(options.tls.require_client_certificate && options.network == nullptr),
-      checks_member_host_(!options.tls.allow_any_member_certificate) {}
+      checks_member_host_(!options.tls.allow_any_member_certificate),
+      expects_tls_(options.client && HasCertificateFiles(options)),
+      insecure_(options.insecure) {}
 
 absl::StatusOr<std::string> Credentials::MakeToken(const std::string& local,
                                                    const std::string& host) const {
   return RunHandler([&] { return members_->MakeToken(local, host); });
+}
+
+absl::Status Credentials::CheckMaySendToken(const std::string& host,
+                                            const std::string& address) const {
+  const bool plaintext = host.starts_with("http://") && !UnixPathOf(address).has_value();
+  if (!expects_tls_ || !plaintext || insecure_ || SendsNoToken(members_.get()))
+    return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat("the token would go to ", host,
+                   " in plaintext: write https://, or omit this client's CA and certificate"));
+}
+
+bool Credentials::RequiresToken() const {
+  return !AcceptsNoToken(members_.get()) && !AcceptsNoToken(clients_.get());
+}
+
+bool Credentials::AreRequired() const { return requires_certificate_ || RequiresToken(); }
+
+absl::Status Credentials::CheckMayBeExposed(const std::string& address) const {
+  if (insecure_ || RequiresToken()) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(
+      "any host that reaches ", address,
+      " could call this node: set ManagerOptions::token or tls.require_client_certificate, or "
+      "ManagerOptions::insecure if something else checks the callers"));
 }
 
 absl::StatusOr<CallerIdentity> Credentials::CheckToken(std::string_view token,
@@ -140,6 +166,17 @@ bool Credentials::WouldAdmitMember(const Caller& client, const Proof& proof,
          IsValidForMember(proof.certificate.get(), name);
 }
 
+bool Credentials::WouldAdmitAnyMember(const Caller& client, const Proof& proof,
+                                      const std::vector<std::string>& members) const {
+  const auto member = std::ranges::find_if(members, [&](const std::string& name) {
+    return IsValidForMember(proof.certificate.get(), name);
+  });
+  if (member == members.end()) return false;
+  // A JWT is valid for one name. Only a holder of the secret has one for the name that gridctl makes up.
+  return (proof.admitted_by == members_ && client.host.starts_with(kGridctlPrefix)) ||
+         Identify(*members_, proof.token, *member).ok();
+}
+
 std::shared_ptr<SecretFile> Credentials::own_file() const { return FileOf(members_); }
 
 std::vector<std::shared_ptr<SecretFile>> Credentials::files() const {
@@ -163,12 +200,9 @@ std::vector<std::string> Credentials::Conflicts() const {
   return conflicts;
 }
 
-bool Credentials::LacksAudience() const {
-  for (const Authenticator* role : {members_.get(), clients_.get(), operators_.get()}) {
-    const auto* const ours = dynamic_cast<const RevocableAuthenticator*>(role);
-    if (ours != nullptr && ours->LacksAudience()) return true;
-  }
-  return false;
+bool HasCertificateFiles(const ManagerOptions& options) {
+  return options.network == nullptr &&
+         (!options.tls.certificate_file.empty() || !options.tls.ca_file.empty());
 }
 
 CallerIdentity WithCertificate(CallerIdentity identity, const Transport& transport) {

@@ -34,6 +34,16 @@ class Credentials {
   explicit Credentials(const ManagerOptions& options);
 
   absl::StatusOr<std::string> MakeToken(const std::string& local, const std::string& host) const;
+  // Keeps a client that expects TLS from sending its token to `host` in plaintext. `address`: where
+  // `host` is dialed; may be empty.
+  absl::Status CheckMaySendToken(const std::string& host, const std::string& address) const;
+  // Whether this is a client with TLS files.
+  bool expects_tls() const { return expects_tls_; }
+
+  // Whether every caller needs a token or a certificate.
+  bool AreRequired() const;
+  // The error for listening beyond loopback without client certificates; OK if that is allowed.
+  absl::Status CheckMayBeExposed(const std::string& address) const;
 
   // The identity that `token` proves for a member or a client named `host`. For the upgrade request,
   // which has no name yet, pass an empty `host` and `client`. The error is for the log only.
@@ -46,6 +56,9 @@ class Credentials {
                                                   const std::string& member, Proof* proof) const;
   // Whether the credentials of a client would admit it as the member `name`.
   bool WouldAdmitMember(const Caller& client, const Proof& proof, const std::string& name) const;
+  // The same for any one of `members`.
+  bool WouldAdmitAnyMember(const Caller& client, const Proof& proof,
+                           const std::vector<std::string>& members) const;
 
   // The file of the token that we send; null if there is none.
   std::shared_ptr<SecretFile> own_file() const;
@@ -53,16 +66,23 @@ class Credentials {
   std::vector<std::shared_ptr<SecretFile>> files() const;
   // Warnings about tokens that are listed for two roles.
   std::vector<std::string> Conflicts() const;
-  // Whether the JWTs of any role should be given an audience.
-  bool LacksAudience() const;
 
  private:
+  bool RequiresToken() const;
   bool IsValidForMember(const PeerCertificate* certificate, const std::string& member) const;
 
   const std::shared_ptr<Authenticator> members_, clients_, operators_;  // the last two may be null
   const bool requires_certificate_;
   const bool checks_member_host_;
+  const bool expects_tls_;
+  const bool insecure_;
 };
+
+// The beginning of gridctl's default name, which ends with its process id.
+inline constexpr char kGridctlPrefix[] = "gridctl@";
+
+// Whether the manager has a certificate or a CA. A network of the program's uses neither.
+bool HasCertificateFiles(const ManagerOptions& options);
 
 // `identity` together with the certificate of `transport`, if that has one.
 CallerIdentity WithCertificate(CallerIdentity identity, const Transport& transport);

@@ -30,9 +30,12 @@ class RevocableAuthenticator : public Authenticator {
   virtual std::shared_ptr<SecretFile> file() const = 0;
   // Whether the secret behind `token` is still listed. Expiry is no revocation.
   virtual bool Knows(std::string_view token) = 0;
-  // Whether it checks JWTs, and should be given an audience.
-  virtual bool LacksAudience() const { return false; }
 };
+
+// Whether it is a static authenticator that admits a caller without a token, or that sends none.
+// Both are false for null, and for a program's own authenticator.
+bool AcceptsNoToken(const Authenticator* authenticator);
+bool SendsNoToken(const Authenticator* authenticator);
 
 // Whether `a` equals `b`. The time that it takes reveals only whether their lengths differ.
 bool SameSecret(std::string_view a, std::string_view b);

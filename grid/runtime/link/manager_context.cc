@@ -22,11 +22,6 @@ constexpr size_t kLargestGrownFragment = 512 << 10;
 constexpr size_t kFragmentHeadroom = 18 << 10;
 static_assert(kFragmentHeadroom >= 1024 + kMaxLargeFieldBytes);
 
-bool HasCertificateFiles(const ManagerOptions& options) {
-  return options.network == nullptr &&
-         (!options.tls.certificate_file.empty() || !options.tls.ca_file.empty());
-}
-
 ManagerOptions WithDefaults(ManagerOptions options, const std::string& written_name) {
   if (options.client) {
     options.local = written_name;

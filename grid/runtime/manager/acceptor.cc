@@ -160,12 +160,6 @@ absl::StatusOr<uint16_t> Acceptor::Listen(const std::string& address) {
     if (absl::Status secure = CheckListensWithTls(context_.options.tls, context_.options.local);
         !secure.ok())
       return secure;
-    if (context_.options.tls.require_client_certificate && context_.options.tls.ca_file.empty()) {
-      context_.Log(
-          LogLevel::kWarning,
-          "require_client_certificate is set without a ca_file, so a certificate from any CA that "
-          "the system trusts is accepted");
-    }
   }
   if (request.tls && !address.empty() && context_.options.tls.certificate_file.empty() &&
       context_.options.network == nullptr) {
@@ -175,6 +169,7 @@ absl::StatusOr<uint16_t> Acceptor::Listen(const std::string& address) {
         absl::StrCat("listening on ", address, " without TLS because no certificate is set: ",
                      context_.options.local, " needs a proxy in front that terminates TLS"));
   }
+  request.if_exposed = context_.credentials.CheckMayBeExposed(request.address);
   request.keep = activity;
   const auto gate = request.gate;
   const std::string bound = request.address;

@@ -23,13 +23,19 @@ inline TlsOptions TlsOptionsOf(const TlsFiles& files) {
           .key_passphrase = files.key_passphrase};
 }
 
-// Keeps a server that has TLS settings from listening in plaintext.
+// Keeps a server that has TLS settings from listening in plaintext, or from admitting every customer of a
+// public CA.
 // `name`: of the server, whose scheme decides whether it uses TLS.
 inline absl::Status CheckListensWithTls(const TlsFiles& files, const std::string& name) {
   if (files.require_client_certificate && files.certificate_file.empty()) {
     return absl::InvalidArgumentError(
         "require_client_certificate needs TLS: set TlsOptions::certificate_file and "
         "TlsOptions::key_file");
+  }
+  if (files.require_client_certificate && files.ca_file.empty()) {
+    return absl::InvalidArgumentError(
+        "require_client_certificate would admit every certificate of a public CA: set "
+        "TlsOptions::ca_file to the CA of your callers");
   }
   if (files.certificate_file.empty() || name.starts_with("https://")) return absl::OkStatus();
   return absl::InvalidArgumentError(

@@ -17,6 +17,7 @@
 #include "grid/runtime/manager/peer.h"
 #include "grid/runtime/scheduler/dispatcher.h"
 #include "grid/transport/beast_network.h"
+#include "grid/transport/listener.h"
 #include "handlers/background.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/resources.h"
@@ -90,13 +91,16 @@ absl::StatusOr<std::shared_ptr<Network>> ManagerCore::MakeNetwork() const {
                           context_.options.sockets, context_.clock, context_.options.log);
 }
 
-absl::Status ManagerCore::Check() {
+absl::Status ManagerCore::Check(const std::string& listen) {
   const absl::StatusOr<std::shared_ptr<Network>> network = MakeNetwork();
   if (!network.ok()) return network.status();
   WatchSettings(*network);
   LogCertificateExpiry(**network);
   if (context_.options.client || context_.options.network != nullptr) return absl::OkStatus();
-  return CheckListensWithTls(context_.options.tls, context_.options.local);
+  absl::Status status = CheckListensWithTls(context_.options.tls, context_.options.local);
+  if (!context_.credentials.AreRequired() && !context_.options.insecure && !IsLocalAddress(listen))
+    status.Update(context_.credentials.CheckMayBeExposed(listen));
+  return status;
 }
 
 // Everything but the peers, which are to be started next.
@@ -147,22 +151,9 @@ absl::StatusOr<ManagerCore::PeerList> ManagerCore::Open() {
     context_.loops->PostIfRunning(0,
                                   [self = shared_from_this(), running] { self->LookAtSettings(); });
   }
-  if (context_.options.authenticator == nullptr && context_.options.token.empty() &&
-      !context_.options.tls.require_client_certificate) {
-    context_.Log(
-        LogLevel::kInfo,
-        context_.options.extensions.client && !context_.options.client
-            ? "no auth token is set: any host that reaches the port can connect as a peer or client"
-            : "no auth token is set: any host that uses a peer's name can connect");
-  }
-  // These settings are valid, so neither Check nor setting_warnings reports them.
+  // Such a file is valid, so neither Check nor setting_warnings reports it.
   if (const std::string ignored = (*network)->ReportCertificates().ignored; !ignored.empty()) {
     context_.Log(LogLevel::kWarning, ignored);
-  }
-  if (!context_.options.client && context_.credentials.LacksAudience()) {
-    context_.Log(LogLevel::kWarning,
-                 "no JWT audience is set, so tokens for other services with the same secret are "
-                 "accepted; set --jwt-audience (JwtOptions::audience)");
   }
   return peers;
 }
@@ -219,7 +210,8 @@ absl::StatusOr<std::string> ManagerCore::NameOf(const std::string& host) const {
   if (host == context_.options.local) return host;  // a client's name is no URL
   absl::StatusOr<std::string> name = HostName(host, OwnScheme());
   if (name.ok()) return name;
-  return absl::InvalidArgumentError(absl::StrCat("peer ", host, ": ", name.status().message()));
+  return absl::InvalidArgumentError(
+      absl::StrCat("peer ", WithoutUserInfo(host), ": ", name.status().message()));
 }
 
 absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& address) {
@@ -262,6 +254,8 @@ absl::StatusOr<std::shared_ptr<Peer>> ManagerCore::AddMember(const std::string& 
   const absl::StatusOr<std::string> name = NameOf(host);
   if (!name.ok()) return name.status();
   if (absl::Status checked = CheckDialAddress(address); !checked.ok()) return checked;
+  if (absl::Status safe = context_.credentials.CheckMaySendToken(*name, address); !safe.ok())
+    return safe;
   if (*name == context_.options.local) {
     return absl::InvalidArgumentError(absl::StrCat("peer ", host, " is this manager itself"));
   }
@@ -486,7 +480,8 @@ std::shared_ptr<Peer> ManagerCore::FindOrMissing(const std::string& host) {
   auto missing = std::make_shared<Peer>(shared_from_this(), host, 0);
   missing->Shutdown(
       absl::NotFoundError(absl::StrCat(
-          host, " is not a peer: call AddPeer first; if it is a client, it is not connected")),
+          WithoutUserInfo(host),
+          " is not a peer: call AddPeer first; if it is a client, it is not connected")),
       nullptr);
   return missing;
 }
@@ -606,10 +601,27 @@ void ManagerCore::ListCalls(size_t limit, bool library, std::function<void(Calls
 
 // --- Connections ---
 
+std::optional<Proof> ManagerCore::ProofOf(const Caller& caller) const {
+  const std::shared_ptr<Peer> peer = FindCaller(caller.host);
+  return peer != nullptr ? peer->ProofOf(caller.connection) : std::nullopt;
+}
+
 bool ManagerCore::MayLetJoin(const Caller& caller, const std::string& name) const {
   if (caller.IsMemberOrOperator() || context_.has_rules) return true;
-  const std::shared_ptr<Peer> peer = FindCaller(caller.host);
-  return peer != nullptr && peer->WouldAdmitMember(caller.connection, name);
+  const std::optional<Proof> proof = ProofOf(caller);
+  return proof.has_value() && context_.credentials.WouldAdmitMember(caller, *proof, name);
+}
+
+absl::Status ManagerCore::CheckMayAdminister(const Caller& caller, CallAction action) const {
+  if (caller.IsMemberOrOperator() || context_.has_rules) return absl::OkStatus();
+  std::vector<std::string> members = Peers();
+  members.insert(members.begin(), context_.options.local);
+  const std::optional<Proof> proof = ProofOf(caller);
+  if (proof.has_value() && context_.credentials.WouldAdmitAnyMember(caller, *proof, members))
+    return absl::OkStatus();
+  return absl::PermissionDeniedError(
+      absl::StrCat(std::string(CallActionName(action)),
+                   " needs the credentials of an operator or a member, or an access rule"));
 }
 
 std::vector<Caller> ManagerCore::Connections() const {

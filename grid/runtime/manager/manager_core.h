@@ -44,7 +44,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   ~ManagerCore();
 
   // Reads and checks what Start and then Listen would, and logs their warnings. Starts nothing.
-  absl::Status Check();
+  absl::Status Check(const std::string& listen);
   absl::Status Start();
   absl::StatusOr<uint16_t> StartListening(const std::string& address);
   // Stops, then calls `stopped` on the thread that ends last; inside this call when nothing runs.
@@ -160,6 +160,9 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   void PlanRevocations() { revocations_due_ = true; }
   // Whether `caller`, whom the interceptors have admitted, may let the node `name` join.
   bool MayLetJoin(const Caller& caller, const std::string& name) const;
+  // kPermissionDenied unless `caller`, whom the interceptors have admitted, may trace, reload and set
+  // the log level.
+  absl::Status CheckMayAdminister(const Caller& caller, CallAction action) const;
 
  private:
   enum class Phase { kNew, kRunning, kStopping, kStopped };
@@ -185,8 +188,11 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   using PeerList = std::vector<std::shared_ptr<Peer>>;
   absl::StatusOr<PeerList> Open();
   std::string_view OwnScheme() const {
-    return context_.options.local.starts_with("https://") ? "https" : "http";
+    const bool tls =
+        context_.options.local.starts_with("https://") || context_.credentials.expects_tls();
+    return tls ? "https" : "http";
   }
+  std::optional<Proof> ProofOf(const Caller& caller) const;
   absl::StatusOr<std::shared_ptr<Peer>> AddMember(const std::string& host,
                                                   const std::string& address, bool listed);
   std::shared_ptr<Peer> Self();

@@ -231,8 +231,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void OnRenewalEnded(const absl::Status& outcome);
   // Closes each connection whose proof has been revoked, and ends the streams that the rules deny.
   void ApplyRevocations();
-  // Whether the credentials of the connection with this number would admit the member `name`.
-  bool WouldAdmitMember(uint64_t connection, const std::string& name) const;
+  // What the caller has presented on the accepted connection with this number, if that still exists.
+  std::optional<Proof> ProofOf(uint64_t connection) const;
 
   ConnectionState state() const;
   // Whether a call would be sent now, or in a moment.

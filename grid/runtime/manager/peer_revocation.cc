@@ -1,5 +1,6 @@
 // Peer: the credentials of its connection are renewed, or revoked.
 #include <mutex>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -92,13 +93,13 @@ void Peer::ApplyRevocations() {
   for (const auto& [link, proof] : proofs) ApplyRevocationsTo(core_, link, proof.Check());
 }
 
-bool Peer::WouldAdmitMember(uint64_t connection, const std::string& name) const {
-  std::unique_lock lock(mutex_);
-  const std::shared_ptr<Link> link = links_.own();
-  const Proof proof = links_.proof();
-  lock.unlock();
-  return link != nullptr && link->caller().connection == connection && !proof.dialed &&
-         context_.credentials.WouldAdmitMember(link->caller(), proof, name);
+std::optional<Proof> Peer::ProofOf(uint64_t connection) const {
+  std::lock_guard lock(mutex_);
+  if (links_.own() == nullptr || links_.own()->caller().connection != connection ||
+      links_.proof().dialed) {
+    return std::nullopt;
+  }
+  return links_.proof();
 }
 
 }  // namespace grid::internal

@@ -196,6 +196,7 @@ int Run(char** argv) {
     options.lease = std::chrono::milliseconds(std::stol(lease));
   }
   if (const char* const token = std::getenv("SOAK_TOKEN")) options.manager.token = token;
+  options.manager.insecure = true;  // it runs in a network namespace of the test's own
   // The runs wait for readiness, and start members that can't join.
   options.start_timeout = {};
   options.manager.log = std::make_shared<EventLog>();

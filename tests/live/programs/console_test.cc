@@ -110,6 +110,29 @@ TEST_F(ConsoleTest, ShowsWhatHappens) {
   EXPECT_THAT(browser_.errors(), IsEmpty());
 }
 
+TEST(SecuredConsole, AsksForTheAdminToken_AndThenShowsNamesAndCalls) {
+  Browser browser;
+  const TempDir dir;
+  const Names names;
+  WriteFile(dir.File("token"), "members\n");
+  WriteFile(dir.File("admin"), "sesame\n");
+  const auto node = StartNode({"--local", names.node, "--token-file", dir.File("token"), "--admin",
+                               ":" + PortOf(names.other), "--admin-token-file", dir.File("admin"),
+                               "--register", "shop/till/1", "--start-timeout", "1m"});
+  browser.Open(names.other + "/console");
+  const std::string locked = "$('verdict').textContent.includes('needs the admin token')";
+  ASSERT_TRUE(browser.Until(locked + " && $('token').offsetWidth > 0", kLimit));
+  browser.Evaluate("$('token').value = 'sesame'; $('unlock').requestSubmit()");
+  ASSERT_TRUE(browser.Until("$('names').textContent.includes('till')", kLimit));
+  browser.Evaluate("watch(true)");
+  EXPECT_TRUE(WaitUntil([&] {
+    RunProgram({kGridctl, "call", "78", "--remote", names.node, "--token-file", dir.File("token")});
+    return browser.Evaluate("$('calls').textContent.includes('gridctl@')") == true;
+  }));
+  browser.Evaluate("$('lock').click()");
+  EXPECT_TRUE(browser.Until(locked, kLimit));
+}
+
 TEST_F(ConsoleTest, HidesTheLibrarysHandlers_UntilTheyAreAskedFor) {
   ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/counter/1"}).status == 0; }));
   EXPECT_EQ(Gridctl({"ask", "demo/counter/1", "1"}).status, 0);
