@@ -119,7 +119,7 @@ def test_a_wrong_argument_is_named(client, error, named, arguments, options):
     (TypeError, "tls_cs", "x"), (TypeError, "tls_ca", 1), (TypeError, "workers", "8"), (TypeError, "lease", "1s"),
     (TypeError, "without", [1]), (ValueError, "workers", 2**40), (ValueError, "start_timeout", -1),
     (ValueError, "lease", math.nan), (grid.InvalidArgument, "token_file", "/nonexistent"),
-    (grid.InvalidArgument, "io_threads", 1000)])
+    (grid.InvalidArgument, "io_threads", 1000), (ValueError, "token", ""), (ValueError, "tls_ca", "")])
 def test_a_wrong_option_is_named(server, error, option, value):
     with pytest.raises(error, match=option):
         grid.Client(server, **{option: value}).call(ECHO)
@@ -152,6 +152,21 @@ def test_threads_and_loops_share_a_client(client):
 
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         assert sum(pool.map(work, range(0, 408, 51), timeout=LIMIT), []) == list(range(408))
+
+
+def test_a_member_beyond_loopback_needs_credentials() -> None:
+    address = free_address()
+    options = dict(local=address, listen=":" + address.rsplit(":", 1)[1])
+    with pytest.raises(grid.InvalidArgument, match="insecure"):
+        grid.Node(**options).names()
+    with grid.Node(insecure=True, **options) as node:
+        node.names()
+
+
+def test_a_client_with_a_ca_sends_no_token_in_plaintext(server: str, tmp_path: Any) -> None:
+    gridctl("certificates", tmp_path, "--client", "ann")
+    with pytest.raises(grid.InvalidArgument, match="plaintext"):
+        grid.Client(server, token="secret", tls_ca=tmp_path / "ca.pem").call(ECHO)
 
 
 def test_mutual_tls_with_a_token_and_rules(tmp_path):

@@ -1,12 +1,9 @@
 #include "grid/admin/settings/check.h"
 
-#include <algorithm>
 #include <memory>
 #include <mutex>
 #include <utility>
 
-#include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/admin/report/text_table.h"
 #include "grid/authenticator.h"
@@ -48,22 +45,6 @@ absl::Status CheckAdmin(const AdminOptions& admin, std::shared_ptr<LogSink> log)
   return status;
 }
 
-// The library's flags name only the files of secrets, but a program's may hold them.
-std::string WithoutSecrets(const EffectiveFlag& flag) {
-  constexpr const char* kSecretWords[] = {"pass", "secret", "token", "key", "credential", "auth"};
-  const std::string name = absl::AsciiStrToLower(flag.name);
-  if (flag.of_program && !name.ends_with("-file") &&
-      std::any_of(std::begin(kSecretWords), std::end(kSecretWords),
-                  [&](const char* word) { return absl::StrContains(name, word); })) {
-    return "(hidden)";
-  }
-  const size_t scheme = flag.value.find("://"), user_end = flag.value.rfind('@');
-  if (scheme == std::string::npos || user_end == std::string::npos || user_end < scheme) {
-    return flag.value;
-  }
-  return flag.value.substr(0, scheme) + "://(hidden)" + flag.value.substr(user_end);
-}
-
 }  // namespace
 
 CheckResult CheckSettings(const SettingsSource& source) {
@@ -84,7 +65,9 @@ CheckResult CheckSettings(const SettingsSource& source) {
 std::string EffectiveSettingsText(const ParsedFlags& flags) {
   std::vector<TextRow> rows = {{"setting", "value", "source"}};
   for (const EffectiveFlag& flag : flags.effective) {
-    rows.push_back({flag.name, WithoutSecrets(flag), flag.source});
+    // The library's flags name only the files of secrets, but a program's may hold them.
+    rows.push_back(
+        {flag.name, flag.of_program ? "(hidden)" : WithoutUserInfo(flag.value), flag.source});
   }
   return TextTable(rows);
 }

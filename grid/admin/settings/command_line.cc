@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/strings/ascii.h"
@@ -13,6 +14,8 @@
 #include "absl/strings/str_replace.h"
 #include "grid/admin/settings/suggestion.h"
 #include "grid/base/escape.h"
+#include "grid/base/host_url.h"
+#include "grid/node/manager_options.h"
 #include "grid/version.h"
 
 namespace grid::admin {
@@ -24,14 +27,23 @@ const CLI::App& Chosen(const CLI::App& app) {
   return commands.empty() ? app : *commands.front();
 }
 
-// Names a flag that has taken the next flag as its value, as when a shell variable is unset. May be empty.
-std::string SwallowedFlag(const CLI::App& command) {
+struct Swallowed {
+  std::string why;  // empty: there is none
+  bool is_protection = false;
+};
+
+// Finds a flag that has taken the next flag as its value, as when a shell variable is unset.
+Swallowed SwallowedFlag(const CLI::App& command) {
   for (const CLI::Option* option : command.parse_order()) {
     for (const std::string& value : option->results()) {
-      if (option->nonpositional() && value.starts_with("--") &&
-          command.get_option_no_throw(value) != nullptr)
-        return absl::StrCat(option->get_name(), " has taken the flag ", value,
-                            " as its value; its own value is missing");
+      const std::string flag = value.substr(0, value.find('='));
+      if (!option->nonpositional() || !flag.starts_with("--") ||
+          command.get_option_no_throw(flag) == nullptr) {
+        continue;
+      }
+      return {absl::StrCat(option->get_name(), " has taken the flag ", flag,
+                           " as its value; its own value is missing"),
+              internal::IsProtection(absl::StrReplaceAll(flag.substr(2), {{"-", "_"}}))};
     }
   }
   return {};
@@ -56,7 +68,7 @@ std::string Unknown(const CLI::App& app) {
   if (!has_commands && (typed == "true" || typed == "false"))
     return "unexpected " + typed + "; write --FLAG=" + typed;
   const char* what = is_flag ? "unknown flag " : has_commands ? "unknown command " : "unexpected ";
-  return what + typed + HintFor(typed, known);
+  return what + WithoutUserInfo(typed) + HintFor(typed, known);
 }
 
 // As text: a line that begins with a dot would be a request.
@@ -153,6 +165,9 @@ ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv) {
            "Print the man page")
         ->configurable(false);
   }
+  // The parser would read an empty value as true.
+  if (std::count(argv, argv + argc, std::string_view("--insecure=")) > 0)
+    return ParseResult::Refuse(app.get_name(), "--insecure=: the value is empty");
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
@@ -160,7 +175,7 @@ ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv) {
       app.exit(error);  // prints what was called for
       return ParseResult::Exit(0);
     }
-    std::string why = SwallowedFlag(Chosen(app));
+    std::string why = SwallowedFlag(Chosen(app)).why;
     if (why.empty()) why = Unknown(app);
     if (why.empty()) {
       why = error.what();
@@ -168,8 +183,9 @@ ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv) {
     }
     return ParseResult::Refuse(app.get_name(), std::move(why));
   }
-  if (const std::string slip = SwallowedFlag(Chosen(app)); !slip.empty())
-    PrintError(app.get_name(), "warning: " + slip);
+  const Swallowed slip = SwallowedFlag(Chosen(app));
+  if (slip.is_protection) return ParseResult::Refuse(app.get_name(), slip.why);
+  if (!slip.why.empty()) PrintError(app.get_name(), "warning: " + slip.why);
   return ParseResult::Go();
 }
 

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "grid/admin/settings/duration_option.h"
+#include "grid/node/manager_options.h"
 
 namespace grid::admin {
 namespace {
@@ -30,14 +31,22 @@ void AddFlag(CLI::App& app, const NodeOption& option, std::vector<std::string>* 
   app.add_option(option.flag, *values, option.help);
 }
 
+std::string CheckProtection(const std::string& value) {
+  return value.empty() ? internal::kEmptyProtection : "";
+}
+
 }  // namespace
 
 void AddNodeFlags(CLI::App& app, NodeOption::Subject subject, NodeOptions* options) {
   for (const NodeOption& option : NodeOptionTable()) {
     if (option.subject != subject) continue;
     std::visit([&](auto field) { AddFlag(app, option, &(options->*field)); }, option.field);
+    if (internal::IsProtection(option.name)) app.get_option(option.flag)->check(CheckProtection);
   }
   if (subject == NodeOption::Subject::kConnections) {
+    app.add_flag("--insecure", options->manager.insecure,
+                 "allow listening beyond loopback without credentials, and sending a token to "
+                 "http:// despite --tls-ca");
     std::vector<std::string> names = ExtensionNames();
     names.emplace_back("all");
     app.get_option("--without")
@@ -56,6 +65,7 @@ absl::Status NameFlags(const absl::Status& status) {
   std::vector<std::pair<std::string, std::string>> names = {
       {"(AddPeer, members), or set client = true", "(--peer)"},
       {"; SegmentOf encodes other text", ""},
+      {"NodeOptions::manager.insecure", "--insecure"},
       {"ManagerOptions::local", "--local"}};
   for (const NodeOption& option : NodeOptionTable()) {
     names.emplace_back(absl::StrCat("NodeOptions::", option.name), option.flag);

@@ -51,21 +51,6 @@ void RemoveOverriddenFlags(CLI::App& app, const ProgramOptions& program) {
   }
 }
 
-// Each of these protects a node, and an empty value means that it is not set.
-constexpr std::string_view kProtections[] = {"--token-file",
-                                             "--jwt-secret-file",
-                                             "--jwt-audience",
-                                             "--minio-credentials",
-                                             "--tls-cert",
-                                             "--tls-key",
-                                             "--tls-ca",
-                                             "--mutual-tls",
-                                             "--access-rules",
-                                             "--etcd-ca",
-                                             "--client-token-file",
-                                             "--operator-token-file",
-                                             "--config"};
-
 void NoteLikelySlips(const std::string& flag, const std::optional<std::string>& value,
                      ParsedFlags* flags) {
   const std::string variable = "GRIDNODE_" + absl::AsciiStrToUpper(NormalKey(flag));
@@ -100,10 +85,6 @@ void NoteWhatWasGiven(const CLI::App& app, const std::set<const CLI::Option*>& o
     }
     if (!own) NoteLikelySlips(name, given ? std::optional(value) : std::nullopt, flags);
     if (!given || own) continue;
-    if (value.empty() && std::count(std::begin(kProtections), std::end(kProtections), name) > 0) {
-      flags->warnings.push_back(name + " is empty (" + source + "), so it is switched off" +
-                                "; give it a value, or leave it out");
-    }
     // Also if it equals the default.
     if (name == "--route") flags->node.manager.route = flags->node.route;
   }
@@ -193,6 +174,10 @@ ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* 
     return parsed;
   }
   NoteWhatWasGiven(app, {remaining.begin(), remaining.end()}, flags);
+  if (const CLI::Option* config = app.get_config_ptr();
+      config != nullptr && config->count() > 0 && flags->config.empty())
+    return ParseResult::Refuse(program.name,
+                               std::string("--config: ") + internal::kEmptyProtection);
   if (const absl::Status status = NameFlags(internal::Tidy(&flags->node)); !status.ok()) {
     return ParseResult::Refuse(program.name, std::string(status.message()));
   }

@@ -3,8 +3,10 @@
 #include <yaml-cpp/yaml.h>
 
 #include <algorithm>
+#include <array>
 #include <initializer_list>
 #include <map>
+#include <string_view>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -82,6 +84,12 @@ std::string ProblemWith(const CLI::Option& option, std::string value) {
   } catch (const CLI::ValidationError& error) {
     return error.what();
   }
+}
+
+// A value that may be any text gets no other error for these.
+bool BeginsWithTypographicQuote(std::string_view text) {
+  return std::ranges::any_of(std::array{"“", "”", "„", "‘", "’", "‚", "«", "»"},
+                             [&](const char* quote) { return text.starts_with(quote); });
 }
 
 // Reads one file; the first error ends it.
@@ -172,10 +180,13 @@ class Reader {
       const YAML::Node entry = value.IsScalar() ? value : value[i];
       if (!entry.IsScalar()) return file_.Wrong(at, key + ": not a list of values");
       values.push_back(entry.Scalar());
-      if (!BeginsWithOddQuote(entry.Scalar())) continue;
+      // The parser would read an empty text as true.
+      if (key == "insecure" && values.back().empty()) return file_.Wrong(at, key + ": is empty");
+      if (!BeginsWithTypographicQuote(values.back())) continue;
       // Any text is valid for these, so a file of version 1 may have started with such a one.
-      if (key != "zone" && key != "etcd-prefix") return file_.Wrong(entry, key + ": not in quotes");
-      file_.Warn(entry, key + ": the quotes are part of the value");
+      const std::string why = key + ": typographic quotes are part of the value; write \" or '";
+      if (key != "zone" && key != "etcd-prefix") return file_.Wrong(entry, why);
+      file_.Warn(entry, why);
     }
     return values;
   }

@@ -70,38 +70,12 @@ QuoteFault FaultOfQuote(std::string_view text, size_t at) {
   return closing == kNowhere ? QuoteFault::kNotClosed : QuoteFault::kNone;
 }
 
-constexpr std::string_view kOddQuotes[] = {"\u201C", "\u201D", "\u201E", "\u2018",
-                                           "\u2019", "\u201A", "\u00AB", "\u00BB"};
-constexpr std::string_view kOddDashes[] = {"\u2013", "\u2014", "\u2212"};
-constexpr std::string_view kOddSpaces[] = {"\u00A0", "\u202F"};
-
-template <size_t N>
-bool HasOneOf(const std::string& text, const std::string_view (&characters)[N]) {
-  return std::any_of(std::begin(characters), std::end(characters), [&](std::string_view character) {
-    return text.find(character) != std::string::npos;
-  });
-}
-
-// Null: outside of its comment the line has no such character.
-const char* OddityOf(const std::string& line) {
-  const std::string text = line.substr(0, (" " + line).find(" #"));
-  if (HasOneOf(text, kOddQuotes)) return "a typographic quotation mark: write \" or '";
-  if (HasOneOf(text, kOddDashes)) return "a typographic dash: write -";
-  if (HasOneOf(text, kOddSpaces)) return "a no-break space: write a plain one";
-  return nullptr;
-}
-
-// Such a character changes the structure, so the error may be found in another line.
-std::string AdviceFor(const std::string& text, size_t wrong_line) {
-  const std::vector<std::string> lines = absl::StrSplit(text, '\n');
-  if (const char* odd = wrong_line < lines.size() ? OddityOf(lines[wrong_line]) : nullptr) {
-    return absl::StrCat("; it has ", odd);
-  }
-  for (size_t line = 0; line < lines.size(); ++line) {
-    if (const char* odd = OddityOf(lines[line]))
-      return absl::StrCat("; line ", line + 1, " has ", odd);
-  }
-  return "";
+// Names a no-break space, because an error that quotes it looks right.
+std::string AdviceFor(std::string_view text) {
+  const size_t at = std::min(text.find("\u00A0"), text.find("\u202F"));
+  if (at == kNowhere) return "";
+  return absl::StrCat("; line ", std::ranges::count(text.substr(0, at), '\n') + 1,
+                      " has a no-break space");
 }
 
 // YAML allows UTF-16 and UTF-32, and knows them by a byte order mark or by the zeros around the first
@@ -206,7 +180,7 @@ absl::Status YamlFile::Wrong(const YAML::Node& node, const std::string& why) con
 absl::Status YamlFile::WrongAt(const YAML::Mark& mark, const std::string& why) const {
   const size_t line = std::max(mark.line, 0);
   // Advice costs a pass over the text.
-  const std::string advice = warnings_.empty() ? AdviceFor(text_, line) : "";
+  const std::string advice = warnings_.empty() ? AdviceFor(text_) : "";
   return absl::InvalidArgumentError(absl::StrCat(name_, ":", line + 1, ": ", why, advice));
 }
 
@@ -229,11 +203,6 @@ std::vector<YAML::Node> ScalarsOf(const YAML::Node& root) {
     }
   }
   return scalars;
-}
-
-bool BeginsWithOddQuote(std::string_view text) {
-  return std::any_of(std::begin(kOddQuotes), std::end(kOddQuotes),
-                     [&](std::string_view quote) { return text.starts_with(quote); });
 }
 
 }  // namespace grid::admin

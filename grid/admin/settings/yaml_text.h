@@ -17,8 +17,7 @@
 
 namespace grid::admin {
 
-// Errors are kInvalidArgument: "FILE:LINE: what is wrong". They also name a character that a word
-// processor has put in the place of YAML's.
+// Errors are kInvalidArgument: "FILE:LINE: what is wrong".
 class YamlFile {
  public:
   YamlFile(std::string name, const std::string& text);
@@ -54,9 +53,6 @@ class YamlFile {
 
 // All keys and values in `root`, at any depth, each once.
 std::vector<YAML::Node> ScalarsOf(const YAML::Node& root);
-
-// Whether a text begins with a quotation mark that is none of YAML's, and so is a part of it.
-bool BeginsWithOddQuote(std::string_view text);
 
 }  // namespace grid::admin
 

@@ -19,7 +19,8 @@ Metadata = Mapping[str, str] | None
 class Client(Endpoint):
     """Calls the handlers of a server, or of any one in a list. It connects at its first use.
 
-    The options are the fields of NodeOptions, and `token`. Times are seconds. Any thread or fork may use a client.
+    The options are the fields of NodeOptions, `token` and `insecure`. Times are seconds.
+    Any thread or fork may use a client.
     """
 
     def __init__(self, servers: str | Sequence[str], **options: Any) -> None:

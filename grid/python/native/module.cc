@@ -4,6 +4,7 @@
 #include <atomic>
 
 #include "grid/base/log.h"
+#include "grid/node/manager_options.h"
 #include "grid/version.h"
 
 namespace grid::python {
@@ -51,7 +52,10 @@ struct PortLog final : LogSink {
 
 void SetOption(NodeOptions& options, const std::string& name, PyObject* value) {
   const auto set = [&](auto field) { Read(value, name, options.*field); };
+  if (internal::IsProtection(name) && PyUnicode_Check(value) && PyUnicode_GetLength(value) == 0)
+    Raise(PyExc_ValueError, name + " " + internal::kEmptyProtection);
   if (name == "token") return Read(value, name, options.manager.token);
+  if (name == "insecure") return Read(value, name, options.manager.insecure);
   if (name == "client") return set(&NodeOptions::client);
   for (const NodeOption& option : NodeOptionTable()) {
     if (name == option.name) return std::visit(set, option.field);

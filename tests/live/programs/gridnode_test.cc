@@ -87,7 +87,7 @@ TEST(Gridnode, SettingsThatAreWrongAreNamedWithTheirLine) {
   };
   EXPECT_EQ(why("local: " + names.node + "\nio-thread: 2\n"),
             "gridnode: --config: " + file + ":2: io-thread: unknown; did you mean io-threads?\n");
-  EXPECT_THAT(why("local: “" + names.node + "”\n"), OneLineWith("typographic quotation mark"));
+  EXPECT_THAT(why("local: “" + names.node + "”\n"), OneLineWith("typographic quotes"));
   for (const char* later :
        {"\n---\nmutual-tsl: on\n", "\n---\nmutual-tls: [on\n", "\n---\ntoken-fle: t\n",
         "\n---\ntls-cert: [c\n", "\nmutual-tls: off\nmutual-tls: on\n"}) {

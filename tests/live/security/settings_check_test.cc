@@ -7,7 +7,6 @@
 #include "grid/testing/capture_log.h"
 #include "tests/live/test_certificates.h"
 #include "tests/live/tools_fixture.h"
-#include "tests/skipping.h"
 
 namespace grid::live {
 namespace {
@@ -41,7 +40,7 @@ TEST(SettingsCheck, PrintsTheSources_AndFailsForAnyErrorOrWarning_BesideARunning
   EXPECT_FALSE(std::filesystem::exists(dir.File("spans")));
 
   for (const auto& [flags, status, why] : std::vector<std::tuple<Arguments, int, std::string>>{
-           {{"--token-file", ""}, 1, "warning: --token-file is empty (command line)"},
+           {{"--token-file", ""}, 2, "--token-file: is empty"},
            {{"--client-token-file", dir.File("token")}, 1, "also a members' token"},
            {{"--access-rules", dir.File("token")}, 2, "--access-rules: "},
            {{"--admin-token-file", dir.File("none")}, 2, "--admin-token-file: "},
@@ -84,9 +83,9 @@ TEST(SettingsCheck, AProgramsOwnFlagWins_AndItsSecretsAreHidden) {
 
   ::testing::internal::CaptureStdout();
   const Settings checked =
-      ReadFrom({"server", "--local", "a:1", "--check", "--db-password", "hunter2"},
-               {.flags = {{"--db-password", &password}}});
-  EXPECT_THAT(::testing::internal::GetCapturedStdout(), ContainsRegex("--db-password +.hidden."));
+      ReadFrom({"server", "--local", "localhost:1", "--check", "--database", "hunter2"},
+               {.flags = {{"--database", &password}}});
+  EXPECT_THAT(::testing::internal::GetCapturedStdout(), ContainsRegex("--database +.hidden."));
   EXPECT_EQ(checked.exit_status, 0);
 }
 
@@ -155,25 +154,18 @@ TEST(SettingsCheck, ANodeThatCannotJoinExitsAfterItsStartTimeout) {
   EXPECT_THAT(result.err, HasSubstr("has not joined within --start-timeout"));
 }
 
-TEST(SettingsCheck, ACrlAndAMissingAudienceAreLoggedOnlyAtARealStart) {
-  NeedJwts();
-  const TempDir dir;
+TEST(SettingsCheck, ACrlIsLoggedOnlyAtARealStart) {
   const TestCertificates ca("ca");
   std::ofstream(ca.ca_file(), std::ios::app)
       << "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n";
-  WriteFile(dir.File("secret"), "MINIO_ROOT_USER=user\nMINIO_ROOT_PASSWORD=password\n");
-  for (const bool minio : {false, true}) {
-    const auto log = std::make_shared<testing::CaptureLog>(RealClock());
-    NodeOptions options{.local = Names().node, .tls_ca = ca.ca_file(), .directory = "none"};
-    options.manager.log = log;
-    (minio ? options.minio_credentials : options.jwt_secret_file) = dir.File("secret");
-    EXPECT_EQ(ReadFrom({"server", "--check"}, {.defaults = options}).exit_status, 0);
-    Node node(options);
-    ASSERT_TRUE(node.Start().ok());
-    EXPECT_EQ(node.manager().Stats().setting_warnings, 0u);
-    EXPECT_EQ(log->Count("(CRL)", LogLevel::kWarning), 1u);
-    EXPECT_EQ(log->Count("no JWT audience", LogLevel::kWarning), minio ? 0u : 1u);
-  }
+  const auto log = std::make_shared<testing::CaptureLog>(RealClock());
+  NodeOptions options{.local = Names().node, .tls_ca = ca.ca_file(), .directory = "none"};
+  options.manager.log = log;
+  EXPECT_EQ(ReadFrom({"server", "--check"}, {.defaults = options}).exit_status, 0);
+  Node node(options);
+  ASSERT_TRUE(node.Start().ok());
+  EXPECT_EQ(node.manager().Stats().setting_warnings, 0u);
+  EXPECT_EQ(log->Count("(CRL)", LogLevel::kWarning), 1u);
 }
 
 TEST(SettingsCheck, OpenSslWithoutAProviderFailsOnlyTlsAndIsNamedAsTheCause) {

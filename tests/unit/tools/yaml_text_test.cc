@@ -68,16 +68,8 @@ TEST(YamlText, SizeDepthAndAliasesHaveLimits) {
   EXPECT_EQ(Why(doubling), "f.yaml:14: too many values: the limit is 50000");
 }
 
-TEST(YamlText, WhatWordProcessorsPutInIsNamed) {
-  EXPECT_EQ(Why("“a”"), "f.yaml:1: wrong; it has a typographic quotation mark: write \" or '");
-  EXPECT_EQ(Why("– a"), "f.yaml:1: wrong; it has a typographic dash: write -");
-  EXPECT_EQ(Why("a:\u00A0"
-                "1"),
-            "f.yaml:1: wrong; it has a no-break space: write a plain one");
-  EXPECT_EQ(Why("a: 1\nb: – c\n"), "f.yaml:1: wrong; line 2 has a typographic dash: write -");
-  EXPECT_EQ(Why("a: 1  # “one”\n# – two\n"), "f.yaml:1: wrong");
-  EXPECT_TRUE(BeginsWithOddQuote("“a”"));
-  EXPECT_FALSE(BeginsWithOddQuote("a “b”"));
+TEST(YamlText, ANoBreakSpaceIsNamed) {
+  EXPECT_EQ(Why("a: 1\nb: \u00A0c\n"), "f.yaml:1: wrong; line 2 has a no-break space");
 }
 
 TEST(YamlText, AnOpenQuoteThatSwallowsKeysIsAnError) {
