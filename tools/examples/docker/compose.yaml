@@ -1,5 +1,5 @@
 # Three members on one machine. GRID_TOKEN in the environment is the auth token that they share.
-# GRID_ADMIN_TOKEN permits `gridctl calls` and the actions of the console. Its default is GRID_TOKEN.
+# GRID_ADMIN_TOKEN permits `gridctl calls` and opens the console. Its default is GRID_TOKEN.
 name: grid
 
 x-member: &member
