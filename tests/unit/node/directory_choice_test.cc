@@ -88,11 +88,12 @@ TEST(DirectoryChoiceTest, NameWhatIsWrong) {
   }
   EXPECT_THAT(WhyNot({.directory = "hosted:here"}),
               HasSubstr("NodeOptions::directory hosted:here: host"));
-  for (const char* address :
-       {"", "a", "a:", "a:x", "a:0", "a:1/v3", "http://a:1", "u@a:1", "[::80]"}) {
+  for (const char* address : {"", "a", "a:", "a:x", "a:0", "a:1/v3", "http://a:1", "[::80]"}) {
     EXPECT_THAT(WhyNot({.directory = std::string("etcd://b:1,") + address}),
                 EndsWith(std::string(": \"") + address + "\" is not HOST:PORT"));
   }
+  EXPECT_THAT(WhyNot({.directory = "etcd://u:p@a:1"}),
+              HasSubstr("(hidden)@a:1: a login belongs in"));
   EXPECT_THAT(WhyNot({.directory = "etcd://"}), HasSubstr("\"\" is not HOST:PORT"));
   EXPECT_THAT(WhyNot({.directory = "etcd://a:1", .etcd_user = "root"}),
               HasSubstr("NodeOptions::etcd_user and NodeOptions::etcd_password_file"));
