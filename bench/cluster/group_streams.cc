@@ -185,7 +185,11 @@ class GroupStreams {
   absl::Status Admit(int replica) {
     if (const auto* limit = Active("own-limit", replica); limit && open_[replica] >= limit->amount)
       return absl::ResourceExhaustedError("too many streams");
-    const auto* errors = Active("errors", replica);
+    return DrawError("errors", replica);
+  }
+
+  absl::Status DrawError(std::string_view kind, int replica) {
+    const auto* errors = Active(kind, replica);
     return errors != nullptr && std::bernoulli_distribution(errors->amount)(luck_)
                ? errors->error()
                : absl::OkStatus();
@@ -222,8 +226,7 @@ class GroupStreams {
       if (status.ok()) status = co_await stream.Write(0);
       if (!status.ok()) co_return status;
     }
-    const auto* late = Active("late-errors", replica);
-    co_return late != nullptr ? late->error() : absl::OkStatus();
+    co_return DrawError("late-errors", replica);
   }
 
   AnyPeer TargetOf(const StreamPlan::Job& job) const {

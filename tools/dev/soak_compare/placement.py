@@ -109,26 +109,32 @@ class Workload:
         return [replica for replica in range(self.replicas) if replica not in sick]
 
 
-def draw_fault(chance: random.Random, workload: Workload) -> Fault:
+def draw_faults(chance: random.Random, workload: Workload) -> Iterator[Fault]:
+    """Draws one fault, and the limits that make it matter."""
+    everywhere = tuple(range(workload.replicas))
     if chance.random() < 0.35:
-        kind, replicas = chance.choice(["limit", "own-limit", "cut", "cut", "errors"]), tuple(range(workload.replicas))
+        kind, replicas = chance.choice(["limit", "own-limit", "cut", "cut", "errors"]), everywhere
     else:
-        kind = chance.choice(["errors", "errors", "errors", "hang", "hang", "late-errors", "empty", "slow", "limit",
-                              "cut", "crash", "drain"])
+        kind = chance.choice(["errors", "errors", "errors", "hang", "hang", "late-errors", "late-errors", "empty",
+                              "slow", "slow", "limit", "cut", "crash", "drain"])
         replicas = (chance.randrange(workload.replicas),)
     begin, lasts = workload.end * chance.choice([0, 0.1, 0.2]), workload.end * chance.choice([0.02, 0.2, 9, 9])
     amount = 0.0
     if kind == "errors":
-        amount = chance.choice([0.1, 0.5, 1, 1] if len(replicas) == 1 else [0.05, 0.3])
+        amount = chance.choice([0.1, 0.5, 0.9, 1, 1] if len(replicas) == 1 else [0.05, 0.3])
+    elif kind == "late-errors":
+        amount = chance.choice([0.75, 1])
     elif kind == "slow":
-        amount = chance.choice([2, 5])
+        amount = chance.choice([2, 5, 10])
+        if chance.random() < 0.5:
+            yield Fault("limit", everywhere, 0, 9 * workload.end, workload.places, 0)
     elif kind.endswith("limit"):
         begin, lasts, amount = 0, 9 * workload.end, max(1, workload.places // (2 if len(replicas) == 1 else 1))
     elif kind == "cut":
         begin, lasts, amount = begin + workload.end / 10, 0.0001, chance.choice([0, 0.005, workload.end / 200])
     elif kind in ("crash", "drain"):
         begin, lasts = begin + workload.end / 10, workload.end / 10
-    return Fault(kind, replicas, begin, begin + lasts, amount, chance.choice(STATUS_CODES))
+    yield Fault(kind, replicas, begin, begin + lasts, amount, chance.choice(STATUS_CODES))
 
 
 def draw(seed: int, number: int) -> Workload:
@@ -147,7 +153,8 @@ def draw(seed: int, number: int) -> Workload:
         attempts=chance.choice([1, 3]))
     end = 150 if watch else min(LONGEST, JOBS * workload.seconds_between_jobs())
     workload = dataclasses.replace(workload, end=end)
-    faults = tuple(draw_fault(chance, workload) for _ in range(chance.choice([0, 1, 1, 1, 1, 2, 2])))
+    count = chance.choice([0, 1, 1, 1, 1, 2, 2])
+    faults = tuple(fault for _ in range(count) for fault in draw_faults(chance, workload))
     return dataclasses.replace(workload, faults=faults)
 
 
