@@ -83,8 +83,11 @@ void PeerHealth::OnOutcome(const Outcome& outcome, const Position& at) {
   Pause(outcome, at);
 }
 
-void PeerHealth::Expire(TimePoint now) {
-  if (!avoided_ || probing_ || now - paused_until_.now < kLongestPause) return;
+bool PeerHealth::IsOutdated(TimePoint now) const {
+  return !probing_ && now - paused_until_.now >= kLongestPause;
+}
+
+void PeerHealth::EndAvoidance() {
   failure_rate_ = 0;
   SetAvoided(false);
 }

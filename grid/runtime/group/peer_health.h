@@ -44,8 +44,9 @@ class PeerHealth {
   // Also for a probe that has no outcome, because it was cancelled.
   void OnProbeEnded() { probing_ = false; }
   void OnOutcome(const Outcome& outcome, const Position& at);
-  // Ends an avoidance whose last pause is long over.
-  void Expire(TimePoint now);
+  // Whether the last pause is long over, and no probe is in flight.
+  bool IsOutdated(TimePoint now) const;
+  void EndAvoidance();
 
  private:
   // The evidence that the probes of an avoided peer must undo.

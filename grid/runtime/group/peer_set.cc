@@ -20,21 +20,25 @@ constexpr size_t kMostEndpoints = 65'536;
 constexpr int kSilentFor = 10;
 
 // The records of the connected peers other than `endpoint`.
-template <typename Health>
-std::vector<const Health*> ConnectedOthers(const GroupSubroute& subroute,
-                                           const GroupEndpoint& endpoint,
-                                           Health GroupEndpoint::*record) {
-  std::vector<const Health*> others;
+std::vector<const PeerHealth*> ConnectedOthers(const GroupSubroute& subroute,
+                                               const GroupEndpoint& endpoint) {
+  std::vector<const PeerHealth*> others;
   others.reserve(subroute.endpoints.size());
   for (const auto& other : subroute.endpoints) {
-    if (other.get() != &endpoint && !other->member->disconnected)
-      others.push_back(&(*other.*record));
+    if (other.get() != &endpoint && !other->member->disconnected) others.push_back(&other->health);
   }
   return others;
 }
 
-auto StreamNeighbours(const GroupSubroute& subroute, const GroupEndpoint& endpoint) {
-  return [&] { return ConnectedOthers(subroute, endpoint, &GroupEndpoint::stream_health); };
+// The mean share of failed streams at the peers that are in use; 0 if there is none.
+double UsualFailureShare(const Rotation<GroupEndpoint>::Endpoints& among) {
+  double sum = 0, peers = 0;
+  for (const auto& endpoint : among) {
+    if (endpoint->left || endpoint->stream_health.avoided()) continue;
+    sum += endpoint->stream_health.failure_share();
+    ++peers;
+  }
+  return sum / std::max(peers, 1.0);
 }
 
 StreamHealth::End StreamEndOf(const absl::Status& outcome) {
@@ -42,7 +46,6 @@ StreamHealth::End StreamEndOf(const absl::Status& outcome) {
   if (outcome.ok()) return End::kSucceeded;
   if (!IsPeerFailure(outcome))
     return DeliveryOf(outcome) == Delivery::kExecuted ? End::kAnswered : End::kCancelled;
-  if (absl::IsResourceExhausted(outcome)) return End::kExhausted;
   return absl::IsDeadlineExceeded(outcome) ? End::kTimedOut : End::kFailed;
 }
 
@@ -252,8 +255,9 @@ std::shared_ptr<GroupEndpoint> PeerSet::PickForStream(
   const auto choice = tried.empty() ? StreamHealth::Choice::kFirst : StreamHealth::Choice::kLater;
   std::vector<const std::shared_ptr<GroupEndpoint>*> usable;
   usable.reserve(among.size());
+  const double usual_share = UsualFailureShare(among);
   for (const auto& endpoint : among) {
-    endpoint->stream_health.Advance(at, StreamNeighbours(subroute, *endpoint));
+    endpoint->stream_health.Advance(at, usual_share);
     if (!endpoint->left && endpoint->stream_health.Accepts(choice, at) &&
         !Rotation<GroupEndpoint>::Among(tried, endpoint))
       usable.push_back(&endpoint);
@@ -344,8 +348,7 @@ ChosenPeer PeerSet::Pick(const std::string* path, const Routing& routing, Tried 
 void PeerSet::OnStreamMessage(const ChosenPeer& to) {
   if (!to.stream.probe) return;
   std::lock_guard lock(mutex_);
-  to.endpoint->stream_health.OnFirstMessage(to.stream, PositionOf(*to.subroute),
-                                            StreamNeighbours(*to.subroute, *to.endpoint));
+  to.endpoint->stream_health.OnFirstMessage(to.stream, PositionOf(*to.subroute));
 }
 
 void PeerSet::OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl::Status& outcome) {
@@ -363,8 +366,7 @@ void PeerSet::OnStreamEnded(const ChosenPeer& to, HandlerId handler, const absl:
   if (--open->second == 0) to.member().open_streams.erase(open);
   StreamHealth& health = to.endpoint->stream_health;
   const bool was_avoided = health.avoided();
-  health.OnEnded(to.stream, handler, end, present, PositionOf(*to.subroute),
-                 StreamNeighbours(*to.subroute, *to.endpoint), alternatives);
+  health.OnEnded(to.stream, handler, end, present, PositionOf(*to.subroute), alternatives);
   stats_.skipped += !was_avoided && health.avoided();
 }
 
@@ -403,7 +405,7 @@ void PeerSet::Report(const ChosenPeer& to, HandlerId handler, const absl::Status
   if (disconnected || hopeless || (!responded && !failed)) return;
   const bool was_avoided = health.avoided();
   if (!failed && !was_avoided) return health.OnOutcome({false, timeout, 0}, {});
-  const auto others = ConnectedOthers(*to.subroute, *to.endpoint, &GroupEndpoint::health);
+  const auto others = ConnectedOthers(*to.subroute, *to.endpoint);
   health.OnOutcome({failed, timeout, health.RateOfBest(others)}, {now, to.subroute->turn});
   if (was_avoided || !health.avoided()) return;
   ++stats_.skipped;

@@ -9,8 +9,14 @@ namespace grid::internal {
 namespace {
 
 constexpr std::chrono::seconds kLongestStreamProbe{1};
-// A peer counts as completing streams for this long after a success.
-constexpr std::chrono::seconds kRecentStreamSuccess{2};
+constexpr double kAveragedStreams = 32;
+// A smaller share becomes 0, or it would decay into denormal numbers, which are slow.
+constexpr double kNegligibleShare = 1e-4;
+
+// Compares odds, so that a peer that fails always stands out among peers that fail often.
+bool FailsFarMoreOften(double share, double usual) {
+  return share * (1 - usual) >= 3 * usual * (1 - share);
+}
 
 }  // namespace
 
@@ -23,14 +29,14 @@ bool StreamHealth::LastSucceeded(HandlerId handler) const {
   return found == histories_.end() || found->second.last_succeeded;
 }
 
-void StreamHealth::Advance(const Position& at, Others connected) {
-  if (probe_turn_ != 0 && at.now - probe_began_ >= kLongestStreamProbe) {
-    EndProbe();
-    Learn(/*failed=*/false, at, connected);
+void StreamHealth::Advance(const Position& at, double usual_share) {
+  if (health_.probing() && at.now - probe_began_ >= kLongestStreamProbe) {
+    health_.OnProbeEnded();
+    Learn(/*failed=*/false, 0, at);
   }
-  // Forget an old fault, because a burst of streams is placed before its first probe ends.
-  health_.Expire(at.now);
-  CheckInvariants();
+  // Forget an old fault too, because a burst of streams is placed before its first probe ends.
+  if (avoided() && (!FailsFarMoreOften(failure_share_, usual_share) || health_.IsOutdated(at.now)))
+    health_.EndAvoidance();
 }
 
 StreamHealth::Stream StreamHealth::OnBegun(HandlerId handler, Choice choice, const Position& at) {
@@ -43,41 +49,39 @@ StreamHealth::Stream StreamHealth::OnBegun(HandlerId handler, Choice choice, con
     probe_turn_ = at.calls;
     probe_began_ = at.now;
   }
-  CheckInvariants();
   return {at.calls, health_.period(), choice == Choice::kBound, probe};
 }
 
-void StreamHealth::OnFirstMessage(const Stream& stream, const Position& at, Others connected) {
+void StreamHealth::OnFirstMessage(const Stream& stream, const Position& at) {
   if (!IsCurrentProbe(stream)) return;
-  EndProbe();
-  Learn(/*failed=*/false, at, connected);
+  health_.OnProbeEnded();
+  Learn(/*failed=*/false, 0, at);
 }
 
 void StreamHealth::OnEnded(const Stream& stream, HandlerId handler, End end, bool present,
-                           const Position& at, Others connected, Others alternatives) {
+                           const Position& at, Others others) {
   History& history = histories_.at(handler.value());
   GRID_INVARIANT(history.open > 0 && stream.turn <= at.calls);
   history.last_succeeded = end == End::kSucceeded;
-  if (end == End::kSucceeded) {
-    history.success_turn = at.calls;
-    history.succeeded_at = at.now;
-  }
+  if (end == End::kSucceeded) history.success_turn = at.calls;
   if (end != End::kSucceeded || !present) history.unserved_turn = at.calls;
-  const bool served = end == End::kSucceeded || end == End::kAnswered;
-  const bool broken =
-      end == End::kFailed ||
-      (end == End::kExhausted && history.succeeded_at <= at.now - kRecentStreamSuccess);
-  const bool failed = present && (end == End::kTimedOut ? ShowsHang(stream, handler, alternatives)
-                                                        : broken && stream.turn > failure_turn_);
+  const bool new_event = std::max(stream.turn, history.success_turn) > failure_turn_;
+  const bool failed = present && (end == End::kTimedOut ? ShowsHang(stream, handler, others)
+                                                        : end == End::kFailed && new_event);
   --history.open;
-  if (IsCurrentProbe(stream)) EndProbe();
-  if ((served || failed) && stream.period == health_.period()) Learn(failed, at, connected);
+  if (IsCurrentProbe(stream)) health_.OnProbeEnded();
+  if (stream.period != health_.period()) return;
+  if (end == End::kSucceeded || end == End::kAnswered) Learn(/*failed=*/false, 0, at);
+  if (!failed) return;
+  std::vector<const PeerHealth*> records;
+  for (const StreamHealth* peer : others()) records.push_back(&peer->health_);
+  Learn(/*failed=*/true, health_.RateOfBest(records), at);
 }
 
-bool StreamHealth::ShowsHang(const Stream& stream, HandlerId handler, Others alternatives) const {
+bool StreamHealth::ShowsHang(const Stream& stream, HandlerId handler, Others others) const {
   const History& own = histories_.at(handler.value());
   if (stream.bound || own.success_turn >= stream.turn) return false;
-  return std::ranges::any_of(alternatives(), [&](const StreamHealth* peer) {
+  return std::ranges::any_of(others(), [&](const StreamHealth* peer) {
     const auto found = peer->histories_.find(handler.value());
     if (found == peer->histories_.end()) return false;
     const History& other = found->second;
@@ -87,25 +91,12 @@ bool StreamHealth::ShowsHang(const Stream& stream, HandlerId handler, Others alt
   });
 }
 
-void StreamHealth::EndProbe() {
-  probe_turn_ = 0;
-  health_.OnProbeEnded();
-}
-
-void StreamHealth::Learn(bool failed, const Position& at, Others connected) {
-  std::vector<const PeerHealth*> others;
-  if (failed || avoided()) {
-    for (const StreamHealth* peer : connected()) others.push_back(&peer->health_);
-  }
+void StreamHealth::Learn(bool failed, double others_rate, const Position& at) {
+  failure_share_ += ((failed ? 1 : 0) - failure_share_) / kAveragedStreams;
+  if (failure_share_ < kNegligibleShare) failure_share_ = 0;
   if (failed) failure_turn_ = at.calls;
-  health_.OnOutcome({failed, Duration::max(), health_.RateOfBest(others)}, at);
-  if (!avoided()) EndProbe();
-  CheckInvariants();
-}
-
-void StreamHealth::CheckInvariants() const {
-  GRID_INVARIANT(health_.probing() == (probe_turn_ != 0));
-  GRID_INVARIANT(avoided() || probe_turn_ == 0);
+  health_.OnOutcome({failed, Duration::max(), others_rate}, at);
+  GRID_INVARIANT(avoided() || !health_.probing());
 }
 
 }  // namespace grid::internal

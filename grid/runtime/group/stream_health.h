@@ -1,15 +1,14 @@
 // StreamHealth: whether the streams of a group should avoid one peer on one subroute.
 //
-// It decides which ends of streams are evidence, and a PeerHealth weighs that evidence.
+// A peer is avoided while a far larger share of its recent streams fails than at the others, whatever
+// the status. A PeerHealth detects that and times the probes. The avoidance ends once probes pass, or
+// once the others fail as often, as they do if they can't take the additional streams.
 //
-// - A cancellation, a drain or a lost connection is no evidence.
-// - One event can end all open streams, so failures of streams that were open together count once.
-// - A peer that completes streams of a handler is only busy if it refuses others with kResourceExhausted.
-// - Watches and long polls time out at every peer, even if a few succeed. So a timeout is a failure only
-//   if no stream of its handler has succeeded here meanwhile. Another peer that could have got the
-//   stream must also have had only successes meanwhile, and have less than half as many open. Each such
-//   timeout counts, because each stream has waited in vain.
-// - A probe has passed at its first message, or after a second without a failure.
+// A failure is an error for which the peer is responsible:
+//
+// - One event can end all open streams, so their failures count once unless a success lies between them.
+// - Watches and long polls time out at every peer. So a timeout is a failure only if no stream of its
+//   handler has succeeded here meanwhile, and another peer has served all, with under half as many open.
 //
 // A state machine without threads or a clock. A turn is Position::calls, which each new stream raises.
 #ifndef GRID_GRID_RUNTIME_GROUP_STREAM_HEALTH_H_
@@ -29,13 +28,13 @@ namespace grid::internal {
 class StreamHealth {
  public:
   using Position = PeerHealth::Position;
-  // Lists other peers of the subroute. It is called only if they matter, because groups can be large.
+  // Lists the other peers that could have got a stream. Called only if needed, as groups can be large.
   using Others = absl::FunctionRef<std::vector<const StreamHealth*>()>;
 
   // kBound: by Hash or LocalFirst. kLater: the first choice could not take the stream.
   enum class Choice { kBound, kFirst, kLater };
   // kAnswered: with an error that is no failure of the peer, such as kNotFound.
-  enum class End { kSucceeded, kAnswered, kCancelled, kFailed, kExhausted, kTimedOut };
+  enum class End { kSucceeded, kAnswered, kCancelled, kFailed, kTimedOut };
   struct Stream {
     uint64_t turn = 0;
     uint32_t period = 0;
@@ -43,18 +42,20 @@ class StreamHealth {
   };
 
   bool avoided() const { return health_.avoided(); }
+  double failure_share() const { return failure_share_; }
   bool Accepts(Choice choice, const Position& at) const;
   // True also if no stream of the handler has ended yet.
   bool LastSucceeded(HandlerId handler) const;
 
-  // Applies the passing of time, and must precede Accepts.
-  void Advance(const Position& at, Others connected);
+  // Must precede Accepts. `usual_share` is the mean failure_share() of the peers that are in use.
+  void Advance(const Position& at, double usual_share);
   // OnEnded must follow once.
   Stream OnBegun(HandlerId handler, Choice choice, const Position& at);
-  void OnFirstMessage(const Stream& stream, const Position& at, Others connected);
-  // `present`: the peer takes calls, and does not drain. `alternatives` could have got the stream.
+  // A probe passes at its first message, or after a second without a failure.
+  void OnFirstMessage(const Stream& stream, const Position& at);
+  // `present`: the peer takes calls, and does not drain.
   void OnEnded(const Stream& stream, HandlerId handler, End end, bool present, const Position& at,
-               Others connected, Others alternatives);
+               Others others);
 
  private:
   // The streams of one handler.
@@ -62,22 +63,20 @@ class StreamHealth {
     uint32_t open = 0;
     bool last_succeeded = true;
     uint64_t success_turn = 0;  // the latest; 0: none
-    TimePoint succeeded_at = TimePoint::min();
     // The latest turn at which one ended without success, or at which the peer was absent.
     uint64_t unserved_turn = 0;
   };
 
   bool IsCurrentProbe(const Stream& stream) const {
-    return stream.probe && stream.turn == probe_turn_;
+    return stream.probe && stream.turn == probe_turn_ && health_.probing();
   }
-  bool ShowsHang(const Stream& stream, HandlerId handler, Others alternatives) const;
-  void EndProbe();
-  void Learn(bool failed, const Position& at, Others connected);
-  void CheckInvariants() const;
+  bool ShowsHang(const Stream& stream, HandlerId handler, Others others) const;
+  void Learn(bool failed, double others_rate, const Position& at);
 
   PeerHealth health_;
   absl::flat_hash_map<uint16_t, History> histories_;  // by handler
-  uint64_t probe_turn_ = 0;                           // 0: no probe is in flight
+  double failure_share_ = 0;                          // a moving average
+  uint64_t probe_turn_ = 0;                           // of the latest probe
   TimePoint probe_began_;
   uint64_t failure_turn_ = 0;  // of the latest failure that has counted
 };

@@ -174,12 +174,25 @@ TEST_F(GroupStreamsTest, WatchesStaySpreadAfterOneErrorHasEndedThoseOfAPeer) {
   EXPECT_THAT(Streams(group_->Any(), 30, milliseconds(1), kWatch), Each(10));
 }
 
-TEST_F(GroupStreamsTest, AvoidAFullPeerOnlyIfItCompletesNoStreams) {
+TEST_F(GroupStreamsTest, AvoidAFullPeerUntilTheOthersAreFullToo) {
   Streams(group_->Any(), 30);
-  replicas_[1].streams_end = absl::ResourceExhaustedError("too many streams");
-  EXPECT_THAT(Streams(group_->Any(), 30), Each(10));
-  cluster().RunFor(seconds(2));
-  EXPECT_EQ(Streams(group_->Any(), 15)[1], 3);
+  const absl::Status full = absl::ResourceExhaustedError("too many streams");
+  replicas_[1].streams_end = full;
+  EXPECT_EQ(Streams(group_->Any(), 15, milliseconds(5))[1], 3);
+  replicas_ = {Replica{.streams_end = full}, Replica{}, Replica{.streams_end = full}};
+  Streams(group_->Any(), 4, milliseconds(5));
+  replicas_ = {};
+  EXPECT_THAT(Streams(group_->Any(), 15, milliseconds(5)), Each(5));
+}
+
+TEST_F(GroupStreamsTest, AvoidAPeerThatFailsMostOfItsConcurrentStreams) {
+  replicas_[1].keeps = true;
+  ASSERT_EQ(Streams(group_->Any(), 60)[1], 20);
+  for (size_t i = 0; i < 20; ++i) {
+    kept_[i].Finish(i % 4 == 3 ? absl::OkStatus() : absl::InternalError("bad sector"));
+    Streams(group_->Any(), 1);
+  }
+  EXPECT_EQ(group_->Stats().skipped, 1u);
 }
 
 TEST_F(GroupStreamsTest, WatchesThatTimeOutAtEveryPeerStaySpread) {

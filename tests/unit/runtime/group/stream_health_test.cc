@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <map>
@@ -40,20 +41,23 @@ class ThreePeers {
   void Finish(size_t peer, const StreamHealth::Stream& stream, End end, bool present = true,
               HandlerId handler = kRead) {
     const auto others = [&] { return OthersOf(peer); };
-    peers_[peer].OnEnded(stream, handler, end, present, at_, others, others);
+    peers_[peer].OnEnded(stream, handler, end, present, at_, others);
     ever_avoided_[peer] = ever_avoided_[peer] || peers_[peer].avoided();
   }
-  void SendMessage(const StreamHealth::Stream& stream) {
-    tested().OnFirstMessage(stream, at_, [&] { return OthersOf(0); });
-  }
+  void SendMessage(const StreamHealth::Stream& stream) { tested().OnFirstMessage(stream, at_); }
   void Pass(Duration time) {
     at_.now += time;
     for (; !open_.empty() && open_.begin()->first <= at_.now; open_.erase(open_.begin())) {
       const Open& open = open_.begin()->second;
       Finish(open.peer, open.stream, open.reply.end, open.reply.present);
     }
-    for (size_t peer = 0; peer < peers_.size(); ++peer)
-      peers_[peer].Advance(at_, [&] { return OthersOf(peer); });
+    double shares = 0, used = 0;
+    for (const StreamHealth& peer : peers_) {
+      if (peer.avoided()) continue;
+      shares += peer.failure_share();
+      ++used;
+    }
+    for (StreamHealth& peer : peers_) peer.Advance(at_, shares / std::max(used, 1.0));
   }
 
   // In each step, offers a stream to each peer. Returns how many the first has accepted.
@@ -90,7 +94,7 @@ class ThreePeers {
 
 constexpr Reply kDownload{End::kSucceeded, 50ms}, kRefusal{End::kFailed, 0ms},
     kNotFound{End::kAnswered, 0ms}, kTimeout{End::kTimedOut, 500ms},
-    kCancellation{End::kCancelled, 500ms}, kFull{End::kExhausted, 0ms};
+    kCancellation{End::kCancelled, 500ms}, kLateFailure{End::kFailed, 1s};
 
 TEST(StreamHealthTest, AvoidsOnlyAPeerThatIsWorseThanTheOthers) {
   struct Case {
@@ -108,8 +112,11 @@ TEST(StreamHealthTest, AvoidsOnlyAPeerThatIsWorseThanTheOthers) {
       {"refusals of bound streams", {kRefusal}, {kDownload}, true, Choice::kBound},
       {"refusals at all peers", {kDownload, kRefusal}, {kDownload, kRefusal}, false},
       {"downloads that fail late", {{End::kFailed, 500ms}}, {kDownload}, true},
-      {"a busy peer", {{End::kSucceeded, 0ms}, kFull, kFull, kFull, kFull}, {kDownload}, false},
-      {"a full peer that completes nothing", {kFull}, {kDownload}, true},
+      {"most concurrent downloads fail",
+       {kLateFailure, kLateFailure, kLateFailure, {End::kSucceeded, 1s}},
+       {kDownload},
+       true},
+      {"refusals beside frequent refusals", {kRefusal}, {kDownload, kDownload, kRefusal}, true},
       {"refusals between downloads",
        {kDownload, kRefusal, kRefusal, kRefusal, kRefusal},
        {kDownload},
@@ -159,7 +166,7 @@ TEST_F(StreamEvidenceTest, FailuresOfStreamsThatWereOpenTogetherCountOnce) {
   EndBurst(Choice::kFirst, End::kFailed);
   EndBurst(Choice::kBound, End::kFailed);
   EXPECT_FALSE(peers_.ever_avoided(0));
-  EndBurst(Choice::kFirst, End::kExhausted);
+  EndBurst(Choice::kFirst, End::kFailed);
   EXPECT_TRUE(peers_.tested().avoided());
 }
 
@@ -169,11 +176,11 @@ TEST_F(StreamEvidenceTest, EachTimeoutAtAHungPeerCounts) {
   EXPECT_TRUE(peers_.tested().avoided());
 }
 
-TEST_F(StreamEvidenceTest, BusyPeerIsAvoidedOnceItCompletesNoStreams) {
-  EXPECT_EQ(peers_.Run(190, {kFull}, {kDownload}), 190);
-  EXPECT_FALSE(peers_.ever_avoided(0));
-  peers_.Run(20, {kFull}, {kDownload});
-  EXPECT_TRUE(peers_.tested().avoided());
+TEST_F(StreamEvidenceTest, AvoidanceEndsOnceTheOthersFailToo) {
+  ASSERT_EQ(peers_.Run(5, {kRefusal}, {kDownload}), 3);
+  ASSERT_TRUE(peers_.tested().avoided());
+  peers_.Run(2, {kDownload}, {kRefusal});
+  EXPECT_FALSE(peers_.tested().avoided());
 }
 
 // The first peer is avoided, and its probe is due.
