@@ -23,7 +23,6 @@ class WorkTask final : public WorkerTask {
         work_(std::move(work)) {}
 
   void RunOnWorker(const Permit& /*permit*/) override {
-    Record(StreamWork::Event::kStarted);
     work_(absl::OkStatus());
     Record(StreamWork::Event::kFinished);
   }

@@ -65,7 +65,7 @@ class StreamEnd::HandlerTask final : public WorkerTask {
 bool StreamEnd::RejectIfStuck(Link& link, const HandlerEntry& entry, StreamMux* mux,
                               const internal::OutcomeReport& report) {
   internal::ManagerContext& manager = link.context();
-  if (!manager.stream_work.AnyIsAbandoned() || !manager.stream_work.IsStuck(entry, link.Now())) {
+  if (!manager.stream_work.AnyIsAbandoned() || manager.stream_work.Admit(entry, link.Now())) {
     return false;
   }
   const absl::Status error = link.CountShed(Shed::kCancelledLimit, entry);

@@ -1,5 +1,6 @@
 #include "grid/runtime/scheduler/stream_work.h"
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -18,14 +19,8 @@ void StreamWork::Record(Share& stream, Event event, TimePoint now) {
   if (event == Event::kSubmitted) ++stream.unfinished;
   if (event == Event::kFinished || event == Event::kRejected)
     internal::Deduct(stream.unfinished, 1);
+  if (event == Event::kFinished) route.progress = now;
   if (event == Event::kAbandoned) stream.abandoned = true;
-
-  if (event == Event::kSubmitted && route.waiting++ == 0) route.progress = now;
-  if (event == Event::kStarted || event == Event::kRejected) internal::Deduct(route.waiting, 1);
-  // Count a start as progress, because a burst of healthy streams waits while the pool grows. If the
-  // stream is abandoned by then, the pool grows too slowly to bound the memory.
-  if (event == Event::kFinished || (event == Event::kStarted && !stream.abandoned))
-    route.progress = now;
 
   route.unfinished += stream.unfinished;
   if (stream.abandoned) {
@@ -33,17 +28,27 @@ void StreamWork::Record(Share& stream, Event event, TimePoint now) {
     route.abandoned_bytes += stream.counted_bytes;
     internal::Recount(abandoned_, before, stream.unfinished);
   }
+  route.excused_bytes = std::min(route.excused_bytes, route.abandoned_bytes);
+  if (event == Event::kFinished && !stream.abandoned) {
+    route.excused_bytes = route.abandoned_bytes;
+    route.probes = {};
+  }
   if (route.unfinished == 0) routes_.erase(stream.route.get());
 }
 
-bool StreamWork::IsStuck(const HandlerEntry& route, TimePoint now) const {
-  constexpr std::chrono::milliseconds kStuckAfter{100};
+bool StreamWork::Admit(const HandlerEntry& route, TimePoint now) {
+  constexpr Duration kStuckAfter = std::chrono::milliseconds(100);
   std::lock_guard lock(mutex_);
   const auto found = routes_.find(&route);
-  if (found == routes_.end()) return false;
-  const Route& work = found->second;
-  return work.waiting > 0 && now - work.progress >= kStuckAfter &&
-         work.abandoned_bytes > most_bytes_;
+  if (found == routes_.end()) return true;
+  Route& work = found->second;
+  if (now - work.progress < kStuckAfter || work.abandoned_bytes - work.excused_bytes <= most_bytes_)
+    return true;
+  Probes& probes = work.probes;
+  if (probes.last > now - probes.pause) return false;
+  const bool last_hangs = work.unfinished > probes.unfinished;
+  probes = {now, work.unfinished, std::max(kStuckAfter, probes.pause * (last_hangs ? 2 : 1))};
+  return true;
 }
 
 }  // namespace grid

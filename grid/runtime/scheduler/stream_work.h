@@ -2,10 +2,11 @@
 //
 // Such a function is never dropped, and its coroutine keeps the stream's last message for it, outside
 // the memory budget. At a hung disk, each upload that its caller abandons would add one. So a route
-// rejects new streams while its functions wait for threads without progress, and abandoned streams keep
-// too many bytes. A route that still gets threads rejects nothing, because it may serve healthy disks too.
+// rejects new streams while it finishes no function, and abandoned streams keep too many bytes.
 //
-// The waits are observed instead of counting threads, whose number is unknown with a worker_executor.
+// A route may serve healthy disks too. A function that finishes for an open stream shows that, and
+// excuses the bytes so far. Only a new stream can submit such a function, so a stuck route admits probes.
+// Each probe that hangs keeps one more message, and therefore doubles the pause before the next.
 //
 // A state machine that takes the time as an argument. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_STREAM_WORK_H_
@@ -35,29 +36,34 @@ class StreamWork {
     size_t counted_bytes = 0;  // of its route
     bool abandoned = false;
   };
-  enum class Event { kSubmitted, kStarted, kFinished, kRejected, kAbandoned };
+  enum class Event { kSubmitted, kFinished, kRejected, kAbandoned };
 
   explicit StreamWork(size_t max_buffered_bytes) : most_bytes_(max_buffered_bytes / 2) {}
 
-  // A function is submitted, and then either starts and finishes, or is rejected. A stream is
+  // A function is submitted, and then either finishes or is rejected. A stream is
   // abandoned if it ends before its handler does.
   void Record(Share& stream, Event event, TimePoint now);
   // Without the lock. False: no route is stuck.
   bool AnyIsAbandoned() const { return abandoned_.load(std::memory_order_relaxed) > 0; }
-  // Whether `route` must reject a new stream.
-  bool IsStuck(const HandlerEntry& route, TimePoint now) const;
+  // Whether `route` takes a new stream.
+  bool Admit(const HandlerEntry& route, TimePoint now);
 
  private:
+  struct Probes {
+    TimePoint last = TimePoint::min();
+    size_t unfinished = 0;  // of the route, at that time
+    Duration pause{0};
+  };
   struct Route {
-    TimePoint progress;  // the last one, or the time since which functions have been waiting
+    TimePoint progress;  // the last finish, or the first submission
     size_t unfinished = 0;
-    size_t waiting = 0;  // of those, the functions that have not started
-    size_t abandoned_bytes = 0;
+    size_t abandoned_bytes = 0, excused_bytes = 0;  // the second are a part of the first
+    Probes probes = {};
   };
 
   const size_t most_bytes_;
   std::atomic<size_t> abandoned_{0};  // unfinished functions of all routes
-  mutable std::mutex mutex_;
+  std::mutex mutex_;
   absl::flat_hash_map<const HandlerEntry*, Route> routes_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -241,10 +241,10 @@ absl::Status WorkerPool::ErrorFor(Shed why, const HandlerEntry& entry) const {
                                                        entry.Describe(), " is full: max_queued is ",
                                                        entry.limits.max_queued));
     case Shed::kCancelledLimit:
-      return absl::ResourceExhaustedError(absl::StrCat(
-          "overloaded: ", entry.Describe(),
-          " finishes none of its RunOnWorker functions, further ones wait for a thread, and too "
-          "many belong to streams that have ended"));
+      return absl::ResourceExhaustedError(
+          absl::StrCat("overloaded: ", entry.Describe(),
+                       " finishes none of its RunOnWorker functions, and too many belong to "
+                       "streams that have ended"));
     case Shed::kWorkerQueueLimit:
       return absl::ResourceExhaustedError(
           absl::StrCat("overloaded: too many calls wait for a worker: max_worker_queue is ",

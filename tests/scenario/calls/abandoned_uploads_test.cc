@@ -45,7 +45,7 @@ class AbandonedUploadsTest : public ScenarioTest {
       if (!message.ok() || !message->has_value()) co_return message.status();
       const auto write = [this] {
         ++written_;
-        during_write_();
+        if (hangs_) during_write_();
       };
       ++submitted_;
       const absl::Status status = co_await RunOnWorker(cluster().manager(1), context, write);
@@ -70,39 +70,44 @@ class AbandonedUploadsTest : public ScenarioTest {
 
   asio::io_context workers_;
   std::function<void()> during_write_ = [] {};
+  bool hangs_ = true;
   size_t submitted_ = 0, written_ = 0;
 };
 
 TEST_F(AbandonedUploadsTest, HungDiskRejectsNewStreamsUntilAFunctionFinishes) {
   absl::Status end;
   for (int i = 0; i < 30; ++i) end = Abandon("a");
-  EXPECT_EQ(submitted_, kBudget / 2 / kMessage);
+  EXPECT_EQ(submitted_, kBudget / 2 / kMessage + 3);  // with probes after 0, 100 and 300 ms
   EXPECT_TRUE(IsOverload(end)) << end;
   EXPECT_THAT(end.message(), HasSubstr("handler 145 (store) on subroute \"a\" finishes none"));
   EXPECT_EQ(cluster().log(1).Count("new streams are rejected", LogLevel::kWarning), 1u);
   EXPECT_TRUE(absl::IsCancelled(Abandon("b")));
-  RunWorkers(2);
+  RunWorkers(5);
   EXPECT_TRUE(absl::IsCancelled(Abandon("a")));
 }
 
 // A write hangs by running the rest of the test, so each nested write stands for one more thread.
-TEST_F(AbandonedUploadsTest, HungDiskRejectsNothingWhileTheExecutorHasThreads) {
-  constexpr size_t kThreads = kBudget / kMessage;
-  absl::Status end;
-  const auto upload_on_new_thread = [&] {
-    cluster().RunFor(seconds(1));
-    EXPECT_TRUE(absl::IsCancelled(Abandon("a"))) << written_;
-    workers_.poll_one();
-  };
+TEST_F(AbandonedUploadsTest, HungDiskIsBoundedInBytes_AndAHealthyDiskEndsTheRejections) {
+  constexpr size_t kUploads = 100;
+  size_t uploads = 0;
   during_write_ = [&] {
-    if (written_ < kThreads) return upload_on_new_thread();
-    for (int i = 0; i < 10; ++i) end = Abandon("a");
+    while (uploads++ < kUploads) {
+      Abandon("a").IgnoreError();
+      workers_.poll_one();
+    }
+    if (uploads != kUploads + 1) return;
+    EXPECT_LE(written_, kBudget / 2 / kMessage + 6);
+    hangs_ = false;
+    for (int i = 0; i < 10; ++i) {
+      cluster().RunFor(i == 0 ? seconds(3) : milliseconds(150));
+      auto stream = kStore.Open(cluster().Peer(0, 1).Subroute("a")).value();
+      stream.Write("for a healthy disk", [](const absl::Status&) {});
+      cluster().RunFor(milliseconds(20));
+      EXPECT_EQ(workers_.poll_one(), 1u) << i;
+    }
   };
-  upload_on_new_thread();
-  during_write_ = [] {};
-  EXPECT_EQ(written_, kThreads);
-  EXPECT_TRUE(IsOverload(end)) << end;
-  EXPECT_LE(submitted_, kThreads + 5);  // one every 25 ms, until a function has waited for 100 ms
+  Abandon("a").IgnoreError();
+  workers_.poll_one();
 }
 
 TEST_F(AbandonedUploadsTest, DiskThatFallsBehindRejectsNothing) {

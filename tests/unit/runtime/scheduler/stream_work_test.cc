@@ -28,15 +28,13 @@ class StreamWorkTest : public ::testing::Test {
       if (abandoned) work_.Record(stream, kAbandoned, now_);
     }
   }
-  void Start(StreamWork::Share& stream) { work_.Record(stream, kStarted, now_); }
-  void Run(StreamWork::Share& stream) {
-    Start(stream);
-    work_.Record(stream, kFinished, now_);
-  }
-  bool IsStuckAfter(Duration time) {
+  void Run(StreamWork::Share& stream) { work_.Record(stream, kFinished, now_); }
+  bool AdmitsAfter(Duration time) {
     now_ += time;
-    return work_.AnyIsAbandoned() && work_.IsStuck(*route_, now_);
+    return !work_.AnyIsAbandoned() || work_.Admit(*route_, now_);
   }
+  // The first stream may be a probe.
+  bool IsStuckAfter(Duration time) { return !AdmitsAfter(time) || !AdmitsAfter(0ms); }
 
   const HandlerTable::Shared route_ = NewRoute();
   StreamWork work_{kBudget};
@@ -62,7 +60,7 @@ TEST_F(StreamWorkTest, MoreThanHalfOfTheBudgetStopsOnlyItsRoute) {
   Run(streams_.back());
   EXPECT_FALSE(IsStuckAfter(99ms));
   EXPECT_TRUE(IsStuckAfter(1ms));
-  EXPECT_FALSE(work_.IsStuck(*NewRoute(), now_));
+  EXPECT_TRUE(work_.Admit(*NewRoute(), now_));
 }
 
 TEST_F(StreamWorkTest, FinishIsProgress_ButARejectionIsNot) {
@@ -76,29 +74,31 @@ TEST_F(StreamWorkTest, FinishIsProgress_ButARejectionIsNot) {
   EXPECT_TRUE(IsStuckAfter(10ms));
 }
 
-TEST_F(StreamWorkTest, HungFunctionsRejectNothingUntilAnotherWaitsForAThread) {
-  Submit(100, kBudget, /*abandoned=*/true);
-  for (StreamWork::Share& stream : streams_) Start(stream);
-  EXPECT_FALSE(IsStuckAfter(1h));
-  Submit(1, 0, /*abandoned=*/false);
-  EXPECT_FALSE(IsStuckAfter(99ms));
-  Submit(1, 0, /*abandoned=*/false);
-  EXPECT_TRUE(IsStuckAfter(1ms));
-  Start(streams_[100]);
-  work_.Record(streams_[101], kRejected, now_);
-  EXPECT_FALSE(IsStuckAfter(1h));
+TEST_F(StreamWorkTest, ProbesThatHangBecomeRare) {
+  Submit(1, kBudget, /*abandoned=*/true);
+  now_ += 100ms;
+  for (Duration time{0}; time < 1h; time += 50ms) {
+    if (AdmitsAfter(50ms)) Submit(1, kBudget, /*abandoned=*/false);
+  }
+  EXPECT_EQ(streams_.size(), 17u);
 }
 
-TEST_F(StreamWorkTest, StartIsProgressOnlyForAnOpenStream) {
-  Submit(2, kBudget, /*abandoned=*/true);
-  Submit(10, kBudget, /*abandoned=*/false);
-  for (size_t i = 2; i < 10; ++i) {
-    ASSERT_FALSE(IsStuckAfter(90ms));
-    Start(streams_[i]);
-  }
-  now_ += 90ms;
-  Start(streams_[0]);
-  EXPECT_TRUE(IsStuckAfter(10ms));
+TEST_F(StreamWorkTest, ProbesWithoutAFunctionStayFrequent) {
+  Submit(1, kBudget, /*abandoned=*/true);
+  for (int i = 0; i < 100; ++i) ASSERT_TRUE(AdmitsAfter(100ms));
+}
+
+TEST_F(StreamWorkTest, FinishForAnOpenStreamExcusesTheBytesSoFar) {
+  Submit(100, kBudget, /*abandoned=*/true);
+  Run(streams_[0]);
+  ASSERT_TRUE(IsStuckAfter(1s));
+  Submit(1, kBudget, /*abandoned=*/false);
+  Run(streams_.back());
+  Run(streams_[1]);
+  Submit(1, kBudget / 2, /*abandoned=*/true);
+  EXPECT_FALSE(IsStuckAfter(1h));
+  Submit(1, 1, /*abandoned=*/true);
+  EXPECT_TRUE(IsStuckAfter(0ms));
 }
 
 TEST_F(StreamWorkTest, IdleTimeDoesNotCount_AndFunctionsAfterTheEndDo) {
