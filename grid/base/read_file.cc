@@ -1,7 +1,10 @@
 #include "grid/base/read_file.h"
 
 #include <algorithm>
+#include <cstdint>
+#include <filesystem>
 #include <fstream>
+#include <system_error>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
@@ -18,17 +21,23 @@ constexpr size_t kFirstPart = size_t{64} << 10;
 absl::StatusOr<std::string> ReadFile(const std::string& path, size_t limit) {
   std::ifstream file(path, std::ios::binary);
   if (!file) return absl::NotFoundError(absl::StrCat("can't open ", path));
+  const auto too_large = [&] {
+    return absl::InvalidArgumentError(absl::StrCat(path, " has more than ", limit, " bytes"));
+  };
+  std::error_code unknown;
+  const uintmax_t size = std::filesystem::file_size(path, unknown);
+  if (!unknown && size > limit) return too_large();
+  const size_t first_part = unknown || size == 0 ? kFirstPart : static_cast<size_t>(size);
   std::string content;
-  while (file && content.size() <= limit) {
+  // Peek before growing, because one more byte would double the capacity.
+  while (file.peek() != std::ifstream::traits_type::eof()) {
     const size_t begin = content.size();
-    content.resize(std::min(std::max(kFirstPart, 2 * begin), limit + 1));
+    if (begin == limit) return too_large();
+    content.resize(std::min(std::max(first_part, 2 * begin), limit));
     file.read(content.data() + begin, static_cast<std::streamsize>(content.size() - begin));
     content.resize(begin + static_cast<size_t>(file.gcount()));
   }
   if (file.bad()) return absl::UnavailableError(absl::StrCat("can't read ", path));
-  if (content.size() > limit) {
-    return absl::InvalidArgumentError(absl::StrCat(path, " has more than ", limit, " bytes"));
-  }
   return content;
 }
 

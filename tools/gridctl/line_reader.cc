@@ -5,62 +5,66 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <bit>
 #include <cstdint>
 
-namespace grid::tools {
+#include "absl/strings/str_cat.h"
 
-LineReader::LineReader(int fd) : fd_(fd), stop_fd_(eventfd(0, EFD_CLOEXEC)) {}
+namespace grid::tools {
+namespace {
+
+constexpr size_t kChunkBytes = size_t{64} << 10;
+
+}  // namespace
+
+LineReader::LineReader(int fd, size_t limit)
+    : fd_(fd), limit_(limit), stop_fd_(eventfd(0, EFD_CLOEXEC)) {}
 
 LineReader::~LineReader() {
   if (stop_fd_ >= 0) close(stop_fd_);
 }
 
-bool LineReader::Fill(int wait_ms) {
+void LineReader::Fill(int wait_ms) {
   pollfd fds[2] = {{.fd = fd_, .events = POLLIN, .revents = 0},
                    {.fd = stop_fd_, .events = POLLIN, .revents = 0}};
   int ready = 0;
   do {
     ready = poll(fds, 2, wait_ms);
   } while (ready < 0 && errno == EINTR);
-  if (ready == 0) return false;
+  if (ready == 0) return;
   if (ready < 0 || (fds[1].revents & POLLIN) != 0) {
     ended_ = true;
-    return false;
+    return;
   }
-  char chunk[65536];
+  char chunk[kChunkBytes];
   const ssize_t size = read(fd_, chunk, sizeof(chunk));
-  if (size < 0 && errno == EINTR) return false;
-  if (size <= 0) {
-    ended_ = true;
-    return false;
-  }
-  buffer_.append(chunk, static_cast<size_t>(size));
-  return true;
+  if (size < 0 && errno == EINTR) return;
+  ended_ = size <= 0;
+  buffer_.assign(chunk, ended_ ? 0 : static_cast<size_t>(size));
+  taken_ = 0;
 }
 
 bool LineReader::HasInput(std::chrono::milliseconds wait) {
-  if (buffer_.empty() && !ended_) Fill(static_cast<int>(wait.count()));
-  return !buffer_.empty() || !ended_;
+  if (taken_ == buffer_.size() && !ended_) Fill(static_cast<int>(wait.count()));
+  return !ended_;
 }
 
-bool LineReader::Next(std::string* line) {
-  for (;;) {
-    const size_t newline = buffer_.find('\n', scanned_);
-    if (newline != std::string::npos) {
-      line->assign(buffer_, 0, newline);
-      buffer_.erase(0, newline + 1);
-      scanned_ = 0;
-      return true;
-    }
-    scanned_ = buffer_.size();
-    if (ended_) break;
+absl::StatusOr<bool> LineReader::Next(std::string* line) {
+  line->clear();
+  while (!ended_) {
+    const size_t end = std::min(buffer_.find('\n', taken_), buffer_.size());
+    const size_t size = line->size() + end - taken_;
+    if (size > limit_)
+      return absl::InvalidArgumentError(absl::StrCat("it has more than ", limit_, " bytes"));
+    // Grow by powers of two, or the last step could reserve twice the limit.
+    line->reserve(std::bit_ceil(std::max(size, kChunkBytes)));
+    line->append(buffer_, taken_, end - taken_);
+    taken_ = std::min(end + 1, buffer_.size());
+    if (end < buffer_.size()) return true;
     Fill(-1);
   }
-  if (buffer_.empty()) return false;
-  line->swap(buffer_);
-  buffer_.clear();
-  scanned_ = 0;
-  return true;
+  return !line->empty();
 }
 
 void LineReader::Stop() {

@@ -5,13 +5,17 @@
 #define GRID_TOOLS_GRIDCTL_LINE_READER_H_
 
 #include <chrono>
+#include <cstddef>
 #include <string>
+
+#include "absl/status/statusor.h"
 
 namespace grid::tools {
 
 class LineReader {
  public:
-  explicit LineReader(int fd);
+  // `limit`: the bytes of the longest line.
+  LineReader(int fd, size_t limit);
   ~LineReader();
   LineReader(const LineReader&) = delete;
   LineReader& operator=(const LineReader&) = delete;
@@ -19,18 +23,19 @@ class LineReader {
   // True when there is, or may come, a line: false only if the end is reached within `wait`.
   bool HasInput(std::chrono::milliseconds wait);
   // The next line without its newline; what stands before the end without one counts as a line.
-  // False at the end, on an error, and after Stop.
-  bool Next(std::string* line);
+  // False at the end, on an error, and after Stop. kInvalidArgument: the line is too long.
+  absl::StatusOr<bool> Next(std::string* line);
   void Stop();
 
  private:
-  // Appends what is there; waits for it at most `wait_ms` (-1: for ever). False when nothing came.
-  bool Fill(int wait_ms);
+  // Replaces the buffer by what is there; waits for it at most `wait_ms` (-1: for ever).
+  void Fill(int wait_ms);
 
   const int fd_;
+  const size_t limit_;
   int stop_fd_;
   std::string buffer_;
-  size_t scanned_ = 0;  // no newline before this position
+  size_t taken_ = 0;  // bytes of the buffer
   bool ended_ = false;
 };
 

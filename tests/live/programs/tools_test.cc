@@ -1,9 +1,12 @@
 // The programs as an operator uses them: the command lines of their contract, on loopback.
 #include <boost/json.hpp>
+#include <cstdint>
+#include <filesystem>
 
 #include "tests/live/outside_program.h"
 #include "tests/live/programs/terminal.h"
 #include "tests/live/tools_fixture.h"
+#include "tests/sanitized.h"
 
 namespace grid::live {
 namespace {
@@ -125,6 +128,37 @@ TEST_F(ToolsTest, StreamOptions) {
   EXPECT_EQ(failed.status, 1);
   EXPECT_EQ(failed.out, "0\n1\n2\n");
   EXPECT_THAT(failed.err, OneLineWith("stream failed"));
+}
+
+TEST_F(ToolsTest, StreamRefusesALineAboveTheMessageLimit) {
+  const Result result = Gridctl({"stream", "3", "--without", "fragments"},
+                                "one\n" + std::string(33 << 20, 'x') + "\nthree\n");
+  EXPECT_EQ(result.status, 2);
+  EXPECT_THAT(result.err, OneLineWith("line 2 of the input: a message of 34603008 bytes exceeds"));
+}
+
+TEST_F(ToolsTest, OversizedInputIsRefusedUnderAMemoryLimit) {
+  if (kSanitized) GTEST_SKIP() << "a sanitizer reserves more address space than the limit allows";
+  const std::string image = dir_.File("disk.img");
+  WriteFile(image, "");
+  std::filesystem::resize_file(image, uintmax_t{8} << 30);
+  struct Case {
+    std::string kilobytes, command, error;
+  };
+  for (const Case& one : std::vector<Case>{
+           {"500000", "call 78 --payload-file " + image, "has more than 1073741824 bytes"},
+           {"2500000", "call 78 --payload-file /dev/zero", "has more than 1073741824 bytes"},
+           {"500000", "call 78 --payload-file /dev/zero", "out of memory"},
+           {"3000000", "stream 3 <" + image, "line 1 of the input: it has more than 1073741824"},
+           {"500000", "shell <" + image, "line 1 of the input: it has more than 1048576"}}) {
+    const Result result =
+        RunProgram(Arguments{"/bin/sh", "-c",
+                             "ulimit -v " + one.kilobytes + "; exec $0 " + one.command + " \"$@\"",
+                             kGridctl, "--remote", names_.node} +
+                   ClientArguments());
+    EXPECT_THAT(result.status, ::testing::AnyOf(1, 2)) << one.command;
+    EXPECT_THAT(result.err, OneLineWith(one.error)) << one.command;
+  }
 }
 
 TEST_F(ToolsTest, BenchPrintsExactlyTheDocumentedKeys) {

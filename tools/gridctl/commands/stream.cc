@@ -3,11 +3,14 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <thread>
 
 #include "absl/strings/str_cat.h"
+#include "grid/options.h"
+#include "handlers/delivery.h"
 #include "handlers/requester.h"
 #include "serialization/messagepack.h"
 #include "tools/gridctl/client.h"
@@ -54,20 +57,27 @@ absl::StatusOr<Stream> Open(Client& client, const StreamFlags& flags, const Hand
   return client.peer().Subroute(flags.handler.subroute).OpenStream(handler, initial, options);
 }
 
-// A failed write needs no word of its own: the stream's end says why.
+// Cancels the stream at a line that can't be sent, and returns the reason.
 absl::Status WriteLines(LineReader& lines, Stream& stream, const StreamFlags& flags,
                         const TypedPayloads& payloads) {
   std::string line;
-  for (uint64_t number = 1; lines.Next(&line); ++number) {
+  for (uint64_t number = 1;; ++number) {
+    const auto refuse = [&](const absl::Status& why) {
+      stream.Cancel();
+      return absl::InvalidArgumentError(
+          absl::StrCat("line ", number, " of the input: ", why.message()));
+    };
+    const absl::StatusOr<bool> more = lines.Next(&line);
+    if (!more.ok()) return refuse(more.status());
+    if (!*more) break;
     absl::StatusOr<Buffer> message = flags.typed || payloads.IsJsonInput(line)
                                          ? payloads.EncodeInput(line)
                                          : Buffer::CopyOf(line);
-    if (!message.ok()) {
-      stream.Cancel();
-      return absl::InvalidArgumentError(
-          absl::StrCat("line ", number, " of the input: ", message.status().message()));
-    }
-    if (!stream.WriteBlocking(*std::move(message)).ok()) return absl::OkStatus();
+    if (!message.ok()) return refuse(message.status());
+    const absl::Status written = stream.WriteBlocking(*std::move(message));
+    if (IsSafeToRetry(written) && !IsRemote(written)) return refuse(written);
+    // Any other failure is the stream's end, which the reader reports after the last messages.
+    if (!written.ok()) return absl::OkStatus();
   }
   stream.CloseSend();
   return absl::OkStatus();
@@ -106,7 +116,7 @@ absl::Status PrintMessages(Stream& stream, const StreamFlags& flags,
 int RunStream(StreamFlags flags) {
   const absl::StatusOr<HandlerMeta> meta = MakeHandlerMeta(flags.handler);
   if (!meta.ok()) return Fail(meta.status());
-  LineReader lines(STDIN_FILENO);
+  LineReader lines(STDIN_FILENO, Limits().max_payload_bytes);
   const bool has_input = !flags.no_input && (isatty(STDIN_FILENO) != 0 || lines.HasInput(kPeek));
   auto client =
       Client::Connect(flags.client, admin::DurationOr(flags.client.timeout_text, kDefaultTimeout));
@@ -132,7 +142,7 @@ int RunStream(StreamFlags flags) {
   const absl::Status ended = PrintMessages(*stream, flags, *payloads);
   lines.Stop();
   if (writer.joinable()) writer.join();
-  if (!input.ok()) return Fail(input);
+  if (!input.ok() && (ended.ok() || absl::IsCancelled(ended))) return Fail(input);
   if (ended.ok()) return 0;
   if (flags.json) PrintJson(ErrorToJson(ended));
   return FailCall(ended);

@@ -5,6 +5,8 @@
 
 #include <CLI/CLI.hpp>
 #include <cerrno>
+#include <cstddef>
+#include <cstdint>
 #include <cstdio>
 #include <filesystem>
 #include <iostream>
@@ -13,11 +15,13 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "grid/base/escape.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/context.h"
+#include "tools/gridctl/line_reader.h"
 #include "tools/gridctl/output.h"
 #include "tools/gridctl/program.h"
 #include "tools/gridctl/shell/command_process.h"
@@ -67,9 +71,17 @@ class Shell {
 
   // Ends with the status of the first command that fails.
   int RunScript() {
+    constexpr size_t kMaxLineBytes = size_t{1} << 20;
+    LineReader lines(STDIN_FILENO, kMaxLineBytes);
     std::string line;
-    for (bool first = true; !exited_ && std::getline(std::cin, line); first = false) {
-      const absl::string_view text = first ? absl::StripPrefix(line, "\xEF\xBB\xBF") : line;
+    for (uint64_t number = 1; !exited_; ++number) {
+      const absl::StatusOr<bool> more = lines.Next(&line);
+      if (!more.ok()) {
+        return Fail(absl::InvalidArgumentError(
+            absl::StrCat("line ", number, " of the input: ", more.status().message())));
+      }
+      if (!*more) break;
+      const absl::string_view text = number == 1 ? absl::StripPrefix(line, "\xEF\xBB\xBF") : line;
       if (const int status = RunLine(std::string(text)); status != 0) return status;
     }
     return 0;
