@@ -20,6 +20,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <span>
@@ -40,7 +41,8 @@ inline uint64_t RandomOf(uint64_t state) {
   return state ^ (state >> 31);
 }
 
-template <typename Endpoint>
+// `List` is a vector, which Assign fills, or a sorted list, which Set changes.
+template <typename Endpoint, typename List = std::vector<std::shared_ptr<Endpoint>>>
 class Rotation {
  public:
   using Pointer = std::shared_ptr<Endpoint>;
@@ -59,13 +61,29 @@ class Rotation {
 
   // Must be called again when one of them has left or returned.
   void Assign(const Endpoints& endpoints) {
-    ++version_;
-    for (Endpoints* list : {&in_, &local_, &remote_}) list->clear();
+    Clear();
     for (const Pointer& endpoint : endpoints) {
       if (!endpoint->left) in_.push_back(endpoint);
     }
     if (in_.empty()) in_ = endpoints;
     for (const Pointer& endpoint : in_) (endpoint->here ? local_ : remote_).push_back(endpoint);
+  }
+
+  // Puts one endpoint into the rotation, or takes it out, regardless of `left`.
+  void Set(const Pointer& endpoint, bool in) {
+    constexpr size_t kMostChanges = 1024;
+    if (!in_.Set(endpoint, in)) return;
+    (endpoint->here ? local_ : remote_).Set(endpoint, in);
+    ++version_;
+    // Keep no more changes than endpoints, because scoring those would be quicker.
+    if (changes_.size() > std::min(in_.size(), kMostChanges))
+      changes_.erase(changes_.begin(), changes_.end() - std::ssize(changes_) / 2);
+    changes_.emplace_back(endpoint);
+  }
+  void Clear() {
+    ++version_;
+    changes_.clear();
+    for (List* list : {&in_, &local_, &remote_}) list->clear();
   }
 
   // The next endpoint that is not in `tried`; null if there is none.
@@ -100,7 +118,7 @@ class Rotation {
     return !tried.empty() && std::find(tried.begin(), tried.end(), endpoint) != tried.end();
   }
   // The first endpoint from `start` on that has not been tried; null if there is none.
-  static Pointer UntriedFrom(const Endpoints& among, uint64_t start, Tried tried) {
+  static Pointer UntriedFrom(const List& among, uint64_t start, Tried tried) {
     for (size_t i = 0; i < among.size(); ++i) {
       const Pointer& endpoint = among[(start + i) % among.size()];
       if (!Among(tried, endpoint)) return endpoint;
@@ -109,7 +127,7 @@ class Rotation {
   }
 
  private:
-  Pointer InTurn(const Endpoints& among, Cursor& cursor, Tried tried) {
+  Pointer InTurn(const List& among, Cursor& cursor, Tried tried) {
     return among.empty() ? nullptr : UntriedFrom(among, NextTurn(cursor), tried);
   }
 
@@ -133,16 +151,28 @@ class Rotation {
   Pointer OwnerOf(const std::string& key, Cursor& cursor) const {
     Pointer owner = cursor.owner.lock();
     if (owner != nullptr && cursor.owner_version == version_) return owner;
-    cursor.owner = owner = Best(key, {});
+    if (owner == nullptr || MayHaveMoved(key, *owner, version_ - cursor.owner_version))
+      cursor.owner = owner = Best(key, {});
     cursor.owner_version = version_;
     return owner;
+  }
+
+  // Whether the last `count` changes may have removed `owner`, or added a better one. It is rare.
+  bool MayHaveMoved(const std::string& key, const Endpoint& owner, uint64_t count) const {
+    if (count > changes_.size()) return true;
+    const auto score = owner.Score(key);
+    return std::ranges::any_of(std::span(changes_).last(count), [&](const auto& change) {
+      const Pointer changed = change.lock();
+      return changed != nullptr && changed->Score(key) >= score;
+    });
   }
 
   // Of equal scores the first counts.
   Pointer Best(const std::string& key, Tried tried) const {
     const Pointer* best = nullptr;
     decltype(in_[0]->Score(key)) best_score{};
-    for (const Pointer& endpoint : in_) {
+    for (size_t i = 0; i < in_.size(); ++i) {
+      const Pointer& endpoint = in_[i];
       if (Among(tried, endpoint)) continue;
       const auto score = endpoint->Score(key);
       if (best != nullptr && score <= best_score) continue;
@@ -155,8 +185,9 @@ class Rotation {
   uint64_t random_;
   uint64_t cursors_ = 0;
   uint64_t version_ = 1;
-  Endpoints in_;              // those that have not left
-  Endpoints local_, remote_;  // in_, divided
+  List in_;                                       // those that have not left
+  List local_, remote_;                           // in_, divided
+  std::vector<std::weak_ptr<Endpoint>> changes_;  // of the latest versions, one for each
 };
 
 }  // namespace grid::internal

@@ -27,7 +27,7 @@ uint64_t MailboxOf(const Entry& entry) {
 
 // A target that has not left and was not tried, if possible on a healthy member. The membership may be
 // out of date, so it excludes no target.
-CandidatePtr NextInGroup(const std::vector<CandidatePtr>& group, uint64_t turn,
+CandidatePtr NextInGroup(const SortedCandidates& group, uint64_t turn,
                          std::span<const CandidatePtr> tried) {
   for (const bool must_be_healthy : {true, false}) {
     const auto fits = [&](const CandidatePtr& one) {
@@ -38,8 +38,8 @@ CandidatePtr NextInGroup(const std::vector<CandidatePtr>& group, uint64_t turn,
     if (const CandidatePtr& next = group[turn % group.size()]; fits(next)) return next;
     // Draw a substitute, because the next target by name would get the share of a whole member.
     std::vector<const CandidatePtr*> others;
-    for (const CandidatePtr& one : group) {
-      if (fits(one)) others.push_back(&one);
+    for (size_t i = 0; i < group.size(); ++i) {
+      if (fits(group[i])) others.push_back(&group[i]);
     }
     if (!others.empty()) return *others[RandomOf(turn) % others.size()];
   }
@@ -89,39 +89,41 @@ LoadBalancer::LoadBalancer(const Selector& selector, std::string self, uint64_t 
       rotation_(seed) {}
 
 Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
-  CandidatePtr& candidate = all_[Key(entry.name, entry.epoch)];
-  if (candidate == nullptr) {
-    candidate = std::make_shared<Candidate>(entry, self_);
-    if (candidate->pattern != nullptr)
-      by_pattern_[candidate->pattern->text].emplace(entry.name, entry.epoch);
-    ++version_;
-  }
-  candidate->member_stops = entry.attributes.contains(kMemberStops);
+  const auto [at, added] = all_.try_emplace(Key(entry.name, entry.epoch));
+  if (added) at->second.candidate = std::make_shared<Candidate>(entry, self_);
+  Candidate& candidate = *at->second.candidate;
+  if (added && candidate.pattern != nullptr)
+    by_pattern_[candidate.pattern->text].emplace(entry.name, entry.epoch);
+  candidate.member_stops = entry.attributes.contains(kMemberStops);
   const bool drains = Drains(entry, self_);
-  if (candidate->draining.exchange(drains) != drains) ++version_;
-  if (news && candidate->left) Join(*candidate);
-  return *candidate;
+  if (candidate.draining.exchange(drains) != drains || added) Update(at);
+  if (news && candidate.left) Join(candidate);
+  return candidate;
 }
 
 void LoadBalancer::Adopt(CandidatePtr candidate) {
   Key key(candidate->target.name, candidate->target.epoch);
-  all_.insert_or_assign(std::move(key), std::move(candidate));
-  ++version_;
+  Remove(key.first, key.second);
+  Update(all_.emplace(std::move(key), Slot{std::move(candidate)}).first);
 }
 
 void LoadBalancer::Remove(const Name& name, uint64_t epoch) {
-  const auto removed = all_.extract(Key(name, epoch));
-  if (removed.empty()) return;
-  RemovePattern(removed.mapped());
-  ++version_;
+  if (const auto at = all_.find(Key(name, epoch)); at != all_.end()) Erase(at);
 }
 
 void LoadBalancer::RemoveIf(absl::FunctionRef<bool(const Candidate&)> condition) {
-  version_ += std::erase_if(all_, [&](const auto& entry) {
-    const bool removed = condition(*entry.second);
-    if (removed) RemovePattern(entry.second);
-    return removed;
-  });
+  for (auto at = all_.begin(); at != all_.end();)
+    at = condition(*at->second.candidate) ? Erase(at) : std::next(at);
+}
+
+LoadBalancer::Slots::iterator LoadBalancer::Erase(Slots::iterator at) {
+  SetLevel(at, std::nullopt);
+  RemovePattern(at->second.candidate);
+  const bool has_predecessor = at != all_.begin() && std::prev(at)->first.first == at->first.first;
+  at = all_.erase(at);
+  if (has_predecessor) SetLevel(std::prev(at), LevelOf(std::prev(at)));
+  ++version_;
+  return at;
 }
 
 void LoadBalancer::RemovePattern(const CandidatePtr& candidate) {
@@ -138,83 +140,123 @@ void LoadBalancer::RemovePattern(const CandidatePtr& candidate) {
 
 void LoadBalancer::Leave(Candidate& candidate) {
   candidate.left = true;
-  ++version_;
+  Update(candidate);
 }
 
 void LoadBalancer::Join(Candidate& candidate) {
   candidate.left = candidate.disconnected = false;
-  ++version_;
+  Update(candidate);
 }
 
 void LoadBalancer::Shut(Candidate& candidate) {
   candidate.closed = true;
-  ++version_;
+  Update(candidate);
 }
 
 void LoadBalancer::Reached(std::string_view member) {
-  for (const auto& [key, candidate] : all_) {
-    if (candidate->target.member == member) Join(*candidate);
+  for (const auto& [key, slot] : all_) {
+    if (slot.candidate->target.member == member) Join(*slot.candidate);
   }
 }
 
 void LoadBalancer::Lost(std::string_view member) {
-  for (const auto& [key, one] : all_) one->disconnected |= one->target.member == member;
+  for (const auto& [key, slot] : all_)
+    slot.candidate->disconnected |= slot.candidate->target.member == member;
 }
 
+// --- Counts and lists ---
+
 bool LoadBalancer::any_usable() const {
-  return std::any_of(all_.begin(), all_.end(), [&](const auto& entry) {
-    return by_name_ ? !entry.second->closed : Preferred(*entry.second);
-  });
+  return CountFrom(by_name_ ? kOpen : kPreferred, /*with_left=*/true) > 0;
 }
 
 bool LoadBalancer::any_reachable() const {
-  const bool takes_all = by_name_ && std::none_of(all_.begin(), all_.end(), [&](const auto& entry) {
-                           return Preferred(*entry.second);
-                         });
-  return std::any_of(all_.begin(), all_.end(), [&](const auto& entry) {
-    const Candidate& candidate = *entry.second;
-    return !candidate.left && (takes_all ? !candidate.closed : Preferred(candidate));
-  });
+  const bool takes_all = by_name_ && CountFrom(kPreferred, /*with_left=*/true) == 0;
+  return CountFrom(takes_all ? kOpen : kPreferred, /*with_left=*/false) > 0;
 }
 
-bool LoadBalancer::any_closed() const {
-  return std::any_of(all_.begin(), all_.end(),
-                     [](const auto& entry) { return entry.second->closed; });
-}
+bool LoadBalancer::any_closed() const { return CountFrom(kOpen, /*with_left=*/true) < size(); }
 
-bool LoadBalancer::IsReplaced(std::map<Key, CandidatePtr>::const_iterator at) const {
-  if (!at->second->follows_actor) return false;
+bool LoadBalancer::IsReplaced(Slots::const_iterator at) const {
+  if (!at->second.candidate->follows_actor) return false;
   const auto next = std::next(at);
-  return next != all_.end() && next->second->target.name == at->second->target.name;
+  return next != all_.end() && next->first.first == at->first.first;
 }
 
-void LoadBalancer::Rebuild() {
-  if (std::exchange(built_, version_) == version_) return;
+LoadBalancer::Level LoadBalancer::LevelOf(Slots::const_iterator at) const {
+  const Candidate& candidate = *at->second.candidate;
+  if (candidate.closed) return kClosed;
+  if ((candidate.draining && !takes_draining_) || candidate.subscribed != nullptr) return kOpen;
+  return IsReplaced(at) ? kPreferred : kLatest;
+}
+
+size_t LoadBalancer::CountFrom(Level lowest, bool with_left) const {
+  size_t count = 0;
+  for (const auto& [in, left] : std::span(counts_).subspan(lowest))
+    count += in + (with_left ? left : 0);
+  return count;
+}
+
+void LoadBalancer::Update(const Candidate& candidate) {
+  const auto at = all_.find(Key(candidate.target.name, candidate.target.epoch));
+  if (at != all_.end()) Update(at);
+}
+
+void LoadBalancer::Update(Slots::iterator at) {
+  SetLevel(at, LevelOf(at));
+  if (at != all_.begin() && IsReplaced(std::prev(at)))
+    SetLevel(std::prev(at), LevelOf(std::prev(at)));
+  ++version_;
+}
+
+// Without a level, the target is being removed.
+void LoadBalancer::SetLevel(Slots::iterator at, std::optional<Level> level) {
+  Slot& slot = at->second;
+  const CandidatePtr& candidate = slot.candidate;
+  if (slot.level.has_value()) --counts_[*slot.level][slot.left];
+  slot.level = level;
+  slot.left = candidate->left;
+  if (level.has_value()) ++counts_[*level][slot.left];
+  if (candidate->follows_actor) moving_.Set(candidate, level == kClosed && !IsReplaced(at));
+  if (candidate->subscribed != nullptr) markers_.Set(candidate, level.has_value());
+  if (built_.has_value()) UpdateLists(slot);
+}
+
+void LoadBalancer::UpdateLists(const Slot& slot) {
+  const bool usable = slot.level >= built_->lowest;
+  if (usable_.Set(slot.candidate, usable) && !groups_.empty()) UpdateGroup(slot.candidate, usable);
+  rotation_.Set(slot.candidate, usable && (!slot.left || built_->all_have_left));
+}
+
+void LoadBalancer::UpdateGroup(const CandidatePtr& candidate, bool usable) {
+  const auto group =
+      groups_.try_emplace(std::string(GroupOf(candidate->target.name, group_segments_))).first;
+  group->second.Set(candidate, usable);
+  if (group->second.empty()) groups_.erase(group);
+}
+
+void LoadBalancer::BuildLists() {
+  const Level lowest = by_name_ && CountFrom(kLatest, /*with_left=*/true) == 0 ? kOpen : kLatest;
+  const Choice choice{lowest, CountFrom(lowest, /*with_left=*/false) == 0};
+  if (std::exchange(built_, choice) == choice) return;
   usable_.clear();
   groups_.clear();
-  for (auto at = all_.cbegin(); at != all_.cend(); ++at) {
-    if (Preferred(*at->second) && !IsReplaced(at)) usable_.push_back(at->second);
-  }
-  if (usable_.empty() && by_name_) {
-    for (const auto& [key, candidate] : all_) {
-      if (!candidate->closed) usable_.push_back(candidate);
-    }
-  }
-  rotation_.Assign(usable_);
+  rotation_.Clear();
+  for (const auto& [key, slot] : all_) UpdateLists(slot);
 }
 
-const std::map<std::string, LoadBalancer::Candidates, std::less<>>& LoadBalancer::Groups() {
-  Rebuild();
+const std::map<std::string, SortedCandidates, std::less<>>& LoadBalancer::Groups() {
+  BuildLists();
   if (!groups_.empty()) return groups_;
-  for (const CandidatePtr& candidate : usable_) {
-    groups_[std::string(GroupOf(candidate->target.name, group_segments_))].push_back(candidate);
-  }
+  for (size_t i = 0; i < usable_.size(); ++i) UpdateGroup(usable_[i], /*usable=*/true);
   return groups_;
 }
 
+// --- Choosing ---
+
 CandidatePtr LoadBalancer::Pick(const Routing& routing, Cursor& cursor,
                                 std::span<const CandidatePtr> tried) {
-  Rebuild();
+  BuildLists();
   if (!tried.empty() && routing.mode() != Routing::Mode::kHash) {
     if (CandidatePtr untried = rotation_.Pick(routing, cursor, tried)) return untried;
   }
@@ -222,8 +264,8 @@ CandidatePtr LoadBalancer::Pick(const Routing& routing, Cursor& cursor,
 }
 
 std::vector<CandidatePtr> LoadBalancer::Select(const Routing& routing, Cursor& cursor) {
-  Rebuild();
-  if (routing.mode() != Routing::Mode::kOnePerNextSegment) return usable_;
+  BuildLists();
+  if (routing.mode() != Routing::Mode::kOnePerNextSegment) return usable_.ToVector();
   std::vector<CandidatePtr> selected;
   const uint64_t turn = NextGroupTurn(cursor);
   for (const auto& [segment, group] : Groups()) {
@@ -243,43 +285,33 @@ CandidatePtr LoadBalancer::Another(const Routing& routing, Cursor& cursor,
 
 CandidatePtr LoadBalancer::Find(const Name& name, uint64_t epoch) const {
   const auto found = all_.find(Key(name, epoch));
-  return found == all_.end() ? nullptr : found->second;
+  return found == all_.end() ? nullptr : found->second.candidate;
 }
 
 std::vector<CandidatePtr> LoadBalancer::Holders(const Name& name) const {
   std::vector<CandidatePtr> holders;
   for (auto at = all_.lower_bound(Key(name, 0)); at != all_.end() && at->first.first == name;
        ++at) {
-    holders.push_back(at->second);
+    holders.push_back(at->second.candidate);
   }
   return holders;
 }
 
-std::vector<CandidatePtr> LoadBalancer::Moving() const {
-  std::vector<CandidatePtr> moving;
-  for (auto at = all_.begin(); at != all_.end(); ++at) {
-    if (at->second->follows_actor && at->second->closed && !IsReplaced(at))
-      moving.push_back(at->second);
-  }
-  return moving;
-}
+std::vector<CandidatePtr> LoadBalancer::Moving() const { return moving_.ToVector(); }
 
 void LoadBalancer::Match(std::string_view topic, PatternMatch& match) const {
   ForEachMatch(by_pattern_, topic, [&](const std::set<Key>& keys) {
     for (const Key& key : keys) {
-      const auto at = all_.find(key);
-      if (IsReplaced(at)) continue;
-      if (Preferred(*at->second)) match.selected.push_back(at->second);
-      if (at->second->follows_actor && at->second->closed) match.moving.push_back(at->second);
+      const Slot& slot = all_.at(key);
+      if (slot.level == kLatest) match.selected.push_back(slot.candidate);
+      if (moving_.Contains(slot.candidate)) match.moving.push_back(slot.candidate);
     }
   });
 }
 
 std::set<Name> LoadBalancer::Subscribed() const {
   std::set<Name> actors;
-  for (const auto& [key, candidate] : all_) {
-    if (candidate->subscribed != nullptr) actors.insert(*candidate->subscribed);
-  }
+  for (size_t i = 0; i < markers_.size(); ++i) actors.insert(*markers_[i]->subscribed);
   return actors;
 }
 

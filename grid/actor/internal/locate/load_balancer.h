@@ -9,27 +9,31 @@
 // reports a change to it, or it can be reached again (Join). When all have left, all are tried. A
 // target that is marked kDraining is left out, unless the selector asks for that attribute, or asks
 // for names and matches no other target. A closed target takes no more messages, and is always left
-// out.
+// out. A change of one target does not visit the others.
 //
 // Pure: no I/O, no clock. Its owner locks; the atomic members of a Candidate need no lock.
 #ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_LOAD_BALANCER_H_
 #define GRID_GRID_ACTOR_INTERNAL_LOCATE_LOAD_BALANCER_H_
 
+#include <array>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "grid/actor/internal/locate/destination.h"
 #include "grid/actor/internal/locate/pattern_subscription.h"
+#include "grid/actor/internal/locate/sorted_list.h"
 #include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/target.h"
 #include "grid/directory/entry.h"
@@ -89,9 +93,16 @@ struct PatternMatch {
   friend bool operator==(const PatternMatch&, const PatternMatch&) = default;
 };
 
+struct ByNameAndEpoch {
+  bool operator()(const CandidatePtr& a, const CandidatePtr& b) const {
+    return std::tie(a->target.name, a->target.epoch) < std::tie(b->target.name, b->target.epoch);
+  }
+};
+using SortedCandidates = SortedList<CandidatePtr, ByNameAndEpoch>;
+
 class LoadBalancer {
  public:
-  using Cursor = Rotation<Candidate>::Cursor;
+  using Cursor = Rotation<Candidate, SortedCandidates>::Cursor;
 
   // `self`: our own member.
   LoadBalancer(const Selector& selector, std::string self, uint64_t seed);
@@ -150,18 +161,42 @@ class LoadBalancer {
 
  private:
   using Key = std::pair<Name, uint64_t>;
-  using Candidates = std::vector<CandidatePtr>;
+  // Each level also meets the conditions of the lower ones, except that of kClosed.
+  enum Level : uint8_t {
+    kClosed,
+    kOpen,
+    kPreferred,  // it does not drain, and is no marker
+    kLatest,     // it is not replaced
+  };
+  struct Slot {
+    CandidatePtr candidate;
+    // As it is counted in `counts_`.
+    std::optional<Level> level = {};
+    bool left = false;
+  };
+  using Slots = std::map<Key, Slot>;
+  // Which targets the lists have. It changes only when the last good target goes, or the first comes.
+  struct Choice {
+    Level lowest;
+    bool all_have_left;
+    friend bool operator==(const Choice&, const Choice&) = default;
+  };
 
-  bool Preferred(const Candidate& candidate) const {
-    return !candidate.closed && (!candidate.draining || takes_draining_) &&
-           candidate.subscribed == nullptr;
-  }
   // Whether it is an actor's own subscription, and the actor has subscribed again since.
-  bool IsReplaced(std::map<Key, CandidatePtr>::const_iterator at) const;
+  bool IsReplaced(Slots::const_iterator at) const;
+  Level LevelOf(Slots::const_iterator at) const;
+  size_t CountFrom(Level lowest, bool with_left) const;
+  // Must follow each change of a target, or of its successor.
+  void Update(Slots::iterator at);
+  void Update(const Candidate& candidate);
+  void SetLevel(Slots::iterator at, std::optional<Level> level);
+  Slots::iterator Erase(Slots::iterator at);
   void RemovePattern(const CandidatePtr& candidate);
-  void Rebuild();
+  void UpdateLists(const Slot& slot);
+  void UpdateGroup(const CandidatePtr& candidate, bool usable);
+  void BuildLists();
   uint64_t NextGroupTurn(Cursor& cursor) { return first_group_turn_ + rotation_.NextTurn(cursor); }
-  const std::map<std::string, Candidates, std::less<>>& Groups();
+  const std::map<std::string, SortedCandidates, std::less<>>& Groups();
 
   const std::string self_;
   const size_t group_segments_;  // segments of a name that make its group; 0: all of them
@@ -170,15 +205,17 @@ class LoadBalancer {
   const uint32_t
       first_group_turn_;  // random, so that short-lived processes choose different targets
 
-  std::map<Key, CandidatePtr> all_;
+  Slots all_;
+  std::array<std::array<uint32_t, 2>, kLatest + 1> counts_ = {};  // by level, and by `left`
+  SortedCandidates moving_, markers_;
   std::map<std::string, std::set<Key>> by_pattern_;
   std::vector<std::shared_ptr<PatternSubscription>> departed_;
   uint64_t version_ = 1;
-  // The rest is made from all_ when it is needed.
-  uint64_t built_ = 0;            // the version that it is of
-  Candidates usable_;             // all_ without those that drain, are closed or are replaced
-  Rotation<Candidate> rotation_;  // of usable_
-  std::map<std::string, Candidates, std::less<>> groups_;
+  // The lists are built when they are needed, and then kept up to date.
+  std::optional<Choice> built_;
+  SortedCandidates usable_;
+  Rotation<Candidate, SortedCandidates> rotation_;               // of usable_
+  std::map<std::string, SortedCandidates, std::less<>> groups_;  // empty: not built
 };
 
 }  // namespace grid::internal

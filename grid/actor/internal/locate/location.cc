@@ -176,7 +176,9 @@ void Location::Put(const Entry& entry, bool news) {
   const bool known = d.targets.Find(entry.name, entry.epoch) != nullptr;
   if (name_.has_value() && !known) {
     const bool exclusive = entry.holding == Holding::kExclusive;
-    d.targets.RemoveIf([&](const Candidate& other) { return exclusive || other.exclusive; });
+    // Skip the pass over many shared holders, because an exclusive one is always alone.
+    if (exclusive || d.targets.size() == 1)
+      d.targets.RemoveIf([&](const Candidate& other) { return exclusive || other.exclusive; });
     d.watchable |= !exclusive;
   }
   if (!known && d.fed() && (d.source == Source::kFeedAfterGap ? d.had_all : !CanRefresh()))

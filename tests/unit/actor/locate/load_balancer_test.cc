@@ -4,7 +4,9 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <ctime>
 #include <map>
+#include <random>
 #include <set>
 #include <span>
 #include <string>
@@ -351,6 +353,98 @@ TEST(LoadBalancerTest, OnePerNextSegment_TheSeedChoosesTheFirstWorker) {
     EXPECT_EQ(*first.insert(Selected(balancer)).first, Selected(twin));
   }
   EXPECT_EQ(first.size(), 12u);
+}
+
+// The reference gets the same changes, but builds its lists only after the last one.
+TEST(LoadBalancerTest, SingleChangesGiveTheListsOfAFreshStart) {
+  for (uint32_t seed = 1; seed <= 60; ++seed) {
+    SCOPED_TRACE(seed);
+    const uint32_t names = seed % 20 == 0 ? 1500 : 1 + seed % 7;
+    const Selector selector =
+        seed % 3 == 0 ? Selector::Of({N("r/k/0/0")}) : Selector::Under(*Path::Parse("r/k"));
+    const std::vector routings = {Routing::Hash("key"), Routing::LocalFirst(),
+                                  Routing::RoundRobin(), Routing::OnePerNextSegment()};
+    const auto run = [&](bool in_use) {
+      std::mt19937 random(seed);
+      LoadBalancer balancer(selector, "m1", seed);
+      LoadBalancer::Cursor cursor{.turn = 0};
+      for (uint32_t step = 0; step < 40 + 3 * names; ++step) {
+        const uint32_t number = random() % names, epoch = 1 + random() % 3, action = random() % 9;
+        Entry entry = E("r/k/" + std::to_string(number % 3) + "/" + std::to_string(number),
+                        "m" + std::to_string(epoch % 2), epoch);
+        if (number % 2 == 0) entry.attributes.emplace(kFollowsActor, "1");
+        if (action == 0) entry.attributes.emplace(kDraining, "true");
+        const CandidatePtr known = balancer.Find(entry.name, epoch);
+        if (action < 4 || known == nullptr) {
+          balancer.Put(entry);
+        } else if (action < 6) {
+          balancer.Remove(entry.name, epoch);
+        } else if (action < 8) {
+          balancer.Leave(*known);
+        } else {
+          balancer.Shut(*known);
+        }
+        if (!in_use) continue;
+        balancer.Pick(routings[0], cursor, {});
+        balancer.Select(routings[3], cursor);
+      }
+      std::vector<CandidatePtr> chosen = balancer.Select(Routing::All(), cursor);
+      for (cursor.turn = 0; *cursor.turn < 50 && !chosen.empty(); ++*cursor.turn) {
+        for (size_t i = 0; i < 3; ++i) chosen.push_back(balancer.Pick(routings[i], cursor, {}));
+        for (const CandidatePtr& one : balancer.Select(routings[3], cursor)) chosen.push_back(one);
+      }
+      std::string text;
+      for (const CandidatePtr& one : chosen) text += one->target.ToString() + " ";
+      return text;
+    };
+    EXPECT_EQ(run(/*in_use=*/true), run(/*in_use=*/false));
+  }
+}
+
+TEST(LoadBalancerTest, SelectsThousandsOfTargetsInOrder) {
+  Balancer balancer = Make(Routing::All(), {});
+  std::mt19937 random(1);
+  std::set<std::string> expected;
+  for (int step = 0; step < 6000; ++step) {
+    if (step == 10) balancer.Select();
+    const std::string name = "r/k/" + std::to_string(random() % 3000);
+    if (expected.insert(name).second) {
+      balancer.Put(E(name, "m1", 1));
+    } else {
+      expected.erase(name);
+      balancer.Remove(N(name), 1);
+    }
+  }
+  std::string text;
+  for (const std::string& name : expected) text += name + " ";
+  EXPECT_EQ(Selected(balancer), text);
+}
+
+TEST(LoadBalancerTest, AChangeCostsAsMuchAmongManyTargetsAsAmongFew) {
+  for (const Routing& routing :
+       {Routing::RoundRobin(), Routing::Hash("key"), Routing::OnePerNextSegment()}) {
+    Balancer balancer = Make(routing, {});
+    const auto use = [&] {
+      const bool grouped = routing.mode() == Routing::Mode::kOnePerNextSegment;
+      ASSERT_TRUE(grouped ? !balancer.Select().empty() : balancer.Pick({}) != nullptr);
+    };
+    const auto cpu_among = [&](size_t targets) {
+      while (balancer.size() < targets)
+        balancer.Put(E("r/k/g/" + std::to_string(balancer.size()), "m1", 1));
+      use();
+      const std::clock_t before = std::clock();
+      for (int i = 0; i < 500; ++i) {
+        const Entry entry = E("r/k/g/" + std::to_string(i) + "x", "m1", 1);
+        balancer.Put(entry);
+        use();
+        balancer.Remove(entry.name, 1);
+        use();
+      }
+      return std::clock() - before;
+    };
+    const std::clock_t few = cpu_among(300);
+    EXPECT_LT(cpu_among(30'000), 10 * few) << routing.ToString();
+  }
 }
 
 }  // namespace
