@@ -386,6 +386,63 @@ class Subscribers final : public LocalActors {
   Publisher topic_{cluster_.caller().To(Selector::Under(Parent()), Routing::All())};
 };
 
+// Actors below a path that is in use. They start and stop one by one, each followed by a message.
+class BusyPath : public Thing {
+ public:
+  using Thing::Thing;
+  void Create() override {
+    Start("bench/item/group/stays", stays_);
+    for (int i = 0; i < count_; ++i) {
+      Start(absl::StrCat("bench/item/group/", i), actors_[i]);
+      SendOne();
+    }
+  }
+  void Use() override {
+    for (int i = 0; i < count_; ++i) SendOne();
+  }
+  void Remove() override {
+    for (std::optional<ActorHandle>& actor : actors_) {
+      Stop(actor);
+      SendOne();
+    }
+    Stop(stays_);
+  }
+
+ protected:
+  virtual void Send(Done done) { any_.Call(kTouch, Counted::kNothing, std::move(done)); }
+
+ private:
+  void SendOne() {
+    Require(RunAll(1, 1, [&](int, const Done& done) { Send(done); }));
+  }
+  void Start(const std::string& name, std::optional<ActorHandle>& actor) {
+    Require(RunAll(1, 1, [&](int, const Done& done) {
+      cluster_.host().actors().Start(*Name::Parse(name), cluster_.Factory(1),
+                                     {.holding = Holding::kShared}, done.Into(actor));
+    }));
+  }
+  static void Stop(std::optional<ActorHandle>& actor) {
+    Require(
+        RunAll(1, 1, [&](int, Done done) { actor->Stop(StopMode::kAfterQueue, std::move(done)); }));
+    actor.reset();
+  }
+
+  Recipients any_ = cluster_.caller().To(Selector::Under(Parent()), Routing::RoundRobin());
+  std::optional<ActorHandle> stays_;
+  Items<ActorHandle> actors_ = Items<ActorHandle>(count_);
+};
+
+// The same for the workers of a consumer group.
+class BusyGroup final : public BusyPath {
+ public:
+  using BusyPath::BusyPath;
+
+ private:
+  void Send(Done done) override { jobs_.Send(kTouch, Counted::kNothing, std::move(done)); }
+
+  Publisher jobs_{cluster_.caller().To(Selector::Under(Parent()), Routing::OnePerNextSegment())};
+};
+
 // Watches of one name each. A use registers the name, reads one event, and releases the name.
 class Watches final : public Thing {
  public:
@@ -546,6 +603,8 @@ constexpr struct {
     {"kinds", Make<Kinds>},
     {"topics", Make<Topics>},
     {"subscribers", Make<Subscribers>},
+    {"routed", Make<BusyPath>},
+    {"workers", Make<BusyGroup>},
     {"watches", Make<Watches>},
     {"subroutes", Make<Subroutes>},
     {"peers", Make<Peers>},
