@@ -188,12 +188,7 @@ void QuorumUpload::Enter() {
 void QuorumUpload::Leave(Lock lock, bool in_event) {
   // A completion may drop the handle.
   const std::shared_ptr<QuorumUpload> keep = shared_from_this();
-  for (size_t i = 0; i < targets_.size(); ++i) {
-    if (!rules_.IsStraggler(i)) continue;
-    set_->CountDropped();
-    Drop(i, absl::DeadlineExceededError(
-                "dropped as a straggler: it has held up the upload while a quorum was idle"));
-  }
+  if (rules_.IsHeld()) DropStragglers();
   if (rules_.lost()) DropAll(TooFewTargetsError());
   const bool appends = writer_ && rules_.HasRoom();
   if (appends) Append();
@@ -212,6 +207,18 @@ void QuorumUpload::Leave(Lock lock, bool in_event) {
   std::vector<absl::AnyInvocable<void()>> due = std::exchange(due_, {});
   lock.unlock();
   for (auto& action : due) std::exchange(action, nullptr)();
+}
+
+void QuorumUpload::DropStragglers() {
+  const TimePoint now = context().clock->Now();
+  Stragglers& known = context().stragglers;
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    if (!rules_.IsStraggler(i, known.Contains(targets_[i].name, now))) continue;
+    if (rules_.waiting(i) >= UploadRules::kAllowance) known.Add(targets_[i].name, now);
+    set_->CountDropped();
+    Drop(i, absl::DeadlineExceededError(
+                "dropped as a straggler: it has held up the upload while a quorum was idle"));
+  }
 }
 
 // After the quorum, TrailingStreams bounds the rest. Targets that get the same messages share them.
@@ -387,6 +394,7 @@ void QuorumUpload::OnEnded(size_t index, const absl::Status& end) {
     Enter();
   }
   context().trailing.OnEnded(target.name, target.trailing, succeeded, context().clock->Now());
+  if (succeeded) context().stragglers.OnProgress(target.name);
   if (!rules_.reached()) {
     (cancelled ? cancelled_ : results_).push_back(std::move(result));
   } else if (!succeeded && !removed) {
@@ -401,6 +409,9 @@ void QuorumUpload::OnWritten(size_t index, size_t bytes, const absl::Status& sta
   Enter();
   targets_[index].sent += bytes;
   if (!status.ok()) Drop(index, status);
+  // Ignore a write that has not waited, because a hung replica accepts those until its window is full.
+  if (status.ok() && rules_.waiting(index) >= UploadRules::kTick)
+    context().stragglers.OnProgress(targets_[index].name);
   rules_.OnWritten(index, bytes);
   Leave(std::move(lock));
 }

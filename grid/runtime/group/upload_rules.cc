@@ -91,6 +91,7 @@ UploadRules::Step UploadRules::TakeStep(size_t target) {
   Target& of = targets_[target];
   if (of.state != State::kOpen || of.writing || lost()) return Step::kNone;
   of.writing = of.backlog.messages > 0;
+  of.write_began = now_;
   if (of.writing) return Step::kWrite;
   if (!finishing_) return Step::kNone;
   of.state = State::kClosed;
@@ -120,8 +121,10 @@ void UploadRules::OnEnded(size_t target, bool succeeded) {
   if (succeeded) succeeded_.Add(target);
 }
 
-bool UploadRules::IsStraggler(size_t target) const {
-  return targets_[target].allowance <= Duration(0) && IsFull(targets_[target]) && IsHeld();
+bool UploadRules::IsStraggler(size_t target, bool known) const {
+  const bool stalls_again = known && waiting(target) >= kShortWait;
+  return (targets_[target].allowance <= Duration(0) || stalls_again) && IsFull(targets_[target]) &&
+         IsHeld();
 }
 
 bool UploadRules::lost() const {

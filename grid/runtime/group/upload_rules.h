@@ -30,6 +30,7 @@ namespace grid::internal {
 class UploadRules {
  public:
   static constexpr Duration kAllowance = std::chrono::seconds(2);
+  static constexpr Duration kShortWait = std::chrono::milliseconds(200);
   // While IsHeld, Advance must be called this often.
   static constexpr Duration kTick = std::chrono::milliseconds(100);
 
@@ -72,7 +73,11 @@ class UploadRules {
 
   // Whether a write waits for some targets although a quorum has sent its whole backlog.
   bool IsHeld() const { return wants_write_ && AnyIsFull() && QuorumIsIdle(); }
-  bool IsStraggler(size_t target) const;
+  // `known`: the target has hung in another upload. It has no allowance once a message has waited for
+  // it for kShortWait.
+  bool IsStraggler(size_t target, bool known = false) const;
+  // For how long the target has not accepted the message that is being written.
+  Duration waiting(size_t target) const { return now_ - targets_[target].write_began; }
   bool IsLive(size_t target) const { return targets_[target].state <= State::kClosed; }
   // In bytes of memory.
   size_t backlog(size_t target) const {
@@ -90,6 +95,7 @@ class UploadRules {
   struct Target {
     State state = State::kOpen;
     bool writing = false;
+    TimePoint write_began = {};
     Backlog backlog = {};  // including the message that is being written
     Backlog room;          // `most_`, or less while memory is short
     size_t largest = 0;    // of its messages

@@ -26,6 +26,7 @@
 #include "grid/runtime/link/handler_calls.h"
 #include "grid/runtime/link/link_table.h"
 #include "grid/runtime/link/orphans.h"
+#include "grid/runtime/link/stragglers.h"
 #include "grid/runtime/link/trailing_streams.h"
 #include "grid/runtime/scheduler/stream_work.h"
 #include "handlers/handler_table.h"
@@ -89,6 +90,7 @@ class ManagerContext {
   std::vector<std::unique_ptr<Dispatcher>> dispatchers;
   const std::shared_ptr<Orphans> orphans = std::make_shared<Orphans>(alarms, options.log);
   TrailingStreams trailing{options.limits};
+  Stragglers stragglers;
   std::atomic<size_t> upload_backlog_bytes{0};  // of all uploads that await their quorum
   LinkTable links;
   InstanceId instance{};

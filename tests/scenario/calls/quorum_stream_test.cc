@@ -130,6 +130,27 @@ TEST_F(QuorumStreamTest, DefaultBacklogHolds16MiBWithoutACopy_AndAHungReplicaCos
   EXPECT_TRUE(disks_[2].files.empty());
 }
 
+TEST_F(QuorumStreamTest, StragglerIsRememberedUntilItMakesProgress) {
+  disks_[2] = {.fault = Fault::kHangs, .fault_after = 1};
+  Start();
+  const auto upload = [&] {
+    const TimePoint begun = cluster().Now();
+    EXPECT_EQ(Put(Open(), kLarge), absl::OkStatus());
+    const Duration took = cluster().Now() - begun;
+    EXPECT_EQ(ResultOf(2).ok(), disks_[2].fault == Fault::kNone);
+    return took;
+  };
+  EXPECT_GE(upload(), seconds(2));
+  for (int i = 0; i < 5; ++i) EXPECT_LE(upload(), milliseconds(400));
+  cluster().RunFor(seconds(30));
+  EXPECT_GE(upload(), seconds(2));
+  disks_[2].fault = Fault::kNone;
+  disks_[2].per_chunk = milliseconds(10);
+  upload();
+  disks_[2].fault = Fault::kHangs;
+  EXPECT_GE(upload(), seconds(2));
+}
+
 TEST_F(QuorumStreamTest, AttachmentIsInUseUntilTheLastTargetHasIt) {
   Start();
   cluster().Stall(0, 2);
