@@ -81,10 +81,11 @@ bool Credentials::AreRequired() const { return requires_certificate_ || Requires
 
 absl::Status Credentials::CheckMayBeExposed(const std::string& address) const {
   if (insecure_ || RequiresToken()) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrCat(
-      "any host that reaches ", address,
-      " could call this node: set ManagerOptions::token or tls.require_client_certificate, or "
-      "ManagerOptions::insecure if something else checks the callers"));
+  return absl::InvalidArgumentError(
+      absl::StrCat("can't listen on ", address,
+                   " without credentials, because it is beyond loopback: set ManagerOptions::token "
+                   "or tls.require_client_certificate, or "
+                   "ManagerOptions::insecure if something else checks the callers"));
 }
 
 absl::StatusOr<CallerIdentity> Credentials::CheckToken(std::string_view token,
