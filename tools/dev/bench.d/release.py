@@ -9,8 +9,8 @@ import shutil
 import subprocess
 from collections.abc import Callable, Collection
 
-COMMIT = "dd6d3c71"
-VERSION = "0.10.0"
+COMMIT = "b72e715e"
+VERSION = "0.11.0"
 
 
 def build_tree(folder: pathlib.Path) -> pathlib.Path:

@@ -38,14 +38,10 @@ class Target:
 NOISE = 0.1
 INSTRUCTION_NOISE = 0.01
 
-# The rates that have a bound of their own against a release. In 0.10.0 every awaited stream was batched.
-SHARES = {"0.10.0": {loads.items(system, mode): share for mode in ("oneway", "upload")
-                     for system, share in ((GRID, 0.58), (loads.BATCHED, 0.95))}}
-
 
 def no_worse_than_release(row: cases.Row) -> Target:
     figure = row.figure
-    bound = 1 + NOISE if figure.less_is_better else SHARES.get(release.VERSION, {}).get(row.grid, 1 - NOISE)
+    bound = 1 + NOISE if figure.less_is_better else 1 - NOISE
     return Target(f"{figure.noun} vs release", row.grid, of_release(row.grid), figure.key, bound,
                   at_least=not figure.less_is_better)
 
