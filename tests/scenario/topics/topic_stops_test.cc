@@ -10,14 +10,11 @@
 #include <set>
 #include <stdexcept>
 #include <string>
-#include <tuple>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_host.h"
-#include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/internal/system/system_core.h"
-#include "grid/actor/internal/topics/topic_protocol.h"
 #include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
 #include "grid/actor/subscriber.h"
@@ -756,97 +753,6 @@ TEST(OwnSubscriptionsTest, CallerDoesNotWaitForTheReleaseOfSubscriptions) {
   chat.Publish(3);
   EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
   chat.ExpectEachUserHasEachMessageOnce();
-}
-
-// Sends one message to each subscriber of t/orders, over a stream that is opened as in 0.5.0.
-void PublishAsOlderRelease(Chat& chat) {
-  Buffer open;
-  ASSERT_TRUE(Encode(std::tuple(1, 1, 0, 5'000, std::string()), open).ok());
-  absl::StatusOr<Stream> stream = chat.simulation.cluster()
-                                      .Peer(kClient, chat.host)
-                                      .OpenStream(internal::kTopicStream, open.view(),
-                                                  {.has_input = true,
-                                                   .in_capacity = internal::kTopicCapacity,
-                                                   .out_capacity = internal::kTopicCapacity});
-  ASSERT_TRUE(stream.ok()) << stream.status();
-  internal::TopicHeader header;
-  for (const Entry& entry : chat.simulation.actors(chat.host).Residents()) {
-    if (!entry.name.text().starts_with("t/orders/")) continue;
-    header.to.push_back(header.to.size() + 1);
-    header.added.push_back({header.to.back(), entry.name.text(), entry.epoch});
-  }
-  Buffer frame = internal::EncodeTopicHeader(header, 0);
-  const internal::TopicMessage message{
-      .sequence = 1, .content = AsBytes("stops.numbers\x91\x07"), .type_bytes = 13};
-  internal::AppendTopicMessage(message, frame);
-  stream->Write(std::move(frame), [](const absl::Status&) {});
-  chat.Await("delivery", [&] { return std::ssize(chat.received) == chat.users; });
-}
-
-TEST(OwnSubscriptionsTest, SubscriptionWithAnOlderPublisherIsReleasedBeforeItsActor) {
-  for (const bool older : {false, true}) {
-    testing::MemoryNetworkOptions network;
-    network.min_latency = network.max_latency = milliseconds(50);
-    Chat chat(40, /*rooms=*/3, network);
-    if (older) {
-      PublishAsOlderRelease(chat);
-    } else {
-      chat.MakePublisher(kClient, /*groups=*/false);
-    }
-    const auto holds = [&](const char* path) {
-      return std::ranges::any_of(
-          chat.simulation.actors(chat.host).Residents(),
-          [path](const Entry& entry) { return entry.name.text().starts_with(path); });
-    };
-    chat.BeginStop(chat.host);
-    chat.Await("release", [&] { return !holds("t/audit/"); });
-    EXPECT_EQ(holds("t/orders/"), !older);
-    EXPECT_TRUE(holds("t/room/"));
-    EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
-  }
-}
-
-std::vector<Target> SubscriptionsOnHost(Chat& chat) {
-  std::vector<Target> targets;
-  for (const Entry& entry : chat.simulation.actors(chat.host).Residents()) {
-    if (entry.name.text().starts_with("t/orders/"))
-      targets.push_back({.name = entry.name, .member = entry.member, .epoch = entry.epoch});
-  }
-  return targets;
-}
-
-// Sends one message to each subscriber of t/orders, with the header of 0.6.0.
-void SendAsOlderRelease(Chat& chat) {
-  const auto pool = BufferPool::Create();
-  internal::EncodedMessage message{.type = "stops.numbers"};
-  ASSERT_TRUE(message.body.Encode(Numbers{7}).ok());
-  const std::vector<Target> targets = SubscriptionsOnHost(chat);
-  const Buffer payload = internal::EncodeDelivery(targets, message, *pool).value();
-  const absl::StatusOr<Stream> stream =
-      chat.simulation.cluster()
-          .Peer(kClient, chat.host)
-          .OpenStream(internal::kActorDeliverMany, payload.view(),
-                      {.out_capacity = internal::kDeliverManyCapacity});
-  ASSERT_TRUE(stream.ok()) << stream.status();
-  chat.Await("delivery", [&] { return std::ssize(chat.received) == chat.users; });
-}
-
-TEST(OwnSubscriptionsTest, SubscriptionWithAnOlderSenderIsNotKept) {
-  for (const bool older : {false, true}) {
-    Chat chat(2);
-    if (older) SendAsOlderRelease(chat);
-    for (const Routing& routing : {Routing::All(), Routing::RoundRobin()}) {
-      chat.simulation.actors(kClient)
-          .To(Selector::Under(*Path::Parse("t/orders")), routing)
-          .Send(kNumbers, Numbers{-1}, [](const absl::Status& sent) { EXPECT_TRUE(sent.ok()); });
-    }
-    chat.simulation.RunFor(seconds(1));
-    chat.SetStartTime(milliseconds(800));
-    chat.BeginStop(chat.host);
-    chat.simulation.RunFor(milliseconds(600));
-    EXPECT_EQ(SubscriptionsOnHost(chat).size(), older ? 0u : 2u);
-    EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
-  }
 }
 
 TEST(OwnSubscriptionsTest, DrainKeepsSubscriptions) {

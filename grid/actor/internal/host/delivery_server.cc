@@ -81,8 +81,7 @@ LocalDelivery To(const DeliverHeader& header, size_t index) {
           .epoch = header.targets[index].epoch,
           .deduplicate = std::chrono::milliseconds(header.deduplicate_ms),
           .call = header.call,
-          .order = header.targets.size() == 1 ? header.order : DeliveryOrder(),
-          .older_sender = !header.follows_actors && header.published.empty()};
+          .order = header.targets.size() == 1 ? header.order : DeliveryOrder()};
 }
 
 Buffer Encoded(LetterOutcome&& outcome, const RequestContext& context) {

@@ -229,7 +229,6 @@ bool Residents::Deliver(const LocalDelivery& to, Letter&& letter) {
 }
 
 bool Residents::PutIn(LetterBox& box, const LocalDelivery& to, Letter& letter) {
-  if (to.older_sender) box.SetOlderSender();
   if (to.deduplicate.count() > 0 && !IsFirst(to, letter)) return true;
   if (Admits(letter.sender->process) || box.retiring()) [[likely]] {
     return box.Put(std::move(letter));

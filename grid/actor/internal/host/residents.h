@@ -44,7 +44,6 @@ struct LocalDelivery {
   // Instead of `order`, for a sender in this process. Such a sender sees a rejection before it sends
   // the next letter, so this matters only behind letters that have waited for the registration.
   DeliveryOrder local_order = {};
-  bool older_sender = false;  // meaningful only for a SubscriptionBox
 };
 
 class Residents final : public std::enable_shared_from_this<Residents> {

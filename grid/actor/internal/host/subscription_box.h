@@ -45,11 +45,6 @@ class SubscriptionBox final : public ResidentBox, public CreationNumber {
   // Whether the box has ended, and its name is released or kept on purpose (subscription_ends.h).
   bool released() const { return released_; }
   void SetReleased() { released_ = true; }
-  // Whether a publisher that does not know kFollowsActor has sent to it.
-  bool has_older_publisher() const { return older_publisher_; }
-  void SetOlderPublisher() { older_publisher_ = true; }
-  bool has_older_sender() const { return older_sender_; }
-  void SetOlderSender() override { older_sender_ = true; }
 
   bool Put(Letter&& letter) override {
     if (const auto actor = Receiver()) return actor->Put(std::move(letter));
@@ -85,7 +80,7 @@ class SubscriptionBox final : public ResidentBox, public CreationNumber {
   const uint64_t actor_epoch_;
   const std::optional<LeaseToken> actor_lease_;  // of an exclusive actor
   const std::shared_ptr<WaitingList> registered_;
-  std::atomic<bool> closed_{false}, released_{false}, older_publisher_{false}, older_sender_{false};
+  std::atomic<bool> closed_{false}, released_{false};
   std::atomic<Ending> ending_{Ending::kOnPurpose};
 };
 

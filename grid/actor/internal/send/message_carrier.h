@@ -47,8 +47,6 @@ class LetterBox {
   virtual size_t waiting() { return 0; }
   // Whether the library has begun to stop an actor with a stop hook. It serves until it has a permit.
   virtual bool retiring() const { return false; }
-  // Another node has sent a message without DeliverHeader::follows_actors, and without a publisher.
-  virtual void SetOlderSender() {}
 };
 
 class LocalLetters {

@@ -6,7 +6,6 @@
 
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/host/subscription_box.h"
 #include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/internal/topics/topic_session.h"
 #include "handlers/delivery.h"
@@ -220,9 +219,6 @@ void TopicServer::Cursor::Advance(Lock& lock) {
     // For each frame, because the subscriber may have registered again under another epoch.
     if (box_ == nullptr || run.next == 0) {
       auto found = server_.residents_->Find(target_.name, target_.epoch, &session_->sender());
-      if (found != box_ && !session_->follows_actors) {
-        if (auto* const own = dynamic_cast<SubscriptionBox*>(found.get())) own->SetOlderPublisher();
-      }
       if (found != box_ && box_ != nullptr) released.push_back(std::move(box_));
       box_ = std::move(found);
     }

@@ -41,7 +41,7 @@ struct TopicOpen {
   uint8_t acknowledge = 0;                  // Acknowledgement
   uint32_t timeout_ms = 0;                  // for each message, once it is a subscriber's next one
   std::string from = {};                    // the actor that publishes; empty: none
-  bool follows_actors = false;              // the publisher knows kFollowsActor
+  bool follows_actors = true;               // members of release 0.11.0 need it set
   bool for_all = false;                     // as in Sender
   std::string topic = {};                   // as in Sender
   MSGPACK_DEFINE_ARRAY(publisher, incarnation, acknowledge, timeout_ms, from, follows_actors,

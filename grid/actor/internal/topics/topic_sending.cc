@@ -317,7 +317,6 @@ void PublisherCore::Open(const MemberPtr& member) {
                    .acknowledge = static_cast<uint8_t>(policy.acknowledge),
                    .timeout_ms = static_cast<uint32_t>(policy.deadline.count()),
                    .from = to_->from().has_value() ? to_->from()->text() : "",
-                   .follows_actors = true,
                    .for_all = !audience_.grouped(),
                    .topic = std::string(audience_.topic())},
          open)

@@ -68,7 +68,6 @@ class TopicServer::Session final : public CreationNumber,
           const InterceptorChain* interceptors)
       : server(std::move(owner)),
         acknowledge(static_cast<Acknowledgement>(open.acknowledge)),
-        follows_actors(open.follows_actors),
         timeout(open.timeout_ms),
         stream_(std::move(stream)),
         sender_(std::move(sender)),
@@ -94,7 +93,6 @@ class TopicServer::Session final : public CreationNumber,
 
   const std::shared_ptr<TopicServer> server;
   const Acknowledgement acknowledge;
-  const bool follows_actors;  // see TopicOpen
   const std::chrono::milliseconds timeout;
 
  private:
