@@ -61,7 +61,8 @@ endforeach()
 set(simulations scenario/cluster/simulation_test.cc scenario/cluster/moving_addresses_test.cc
                 scenario/actors/delivery_rules_test.cc scenario/cluster/orderly_stops_test.cc
                 scenario/topics/topic_stops_test.cc scenario/actors/revival_test.cc
-                scenario/topics/many_topics_test.cc scenario/topics/subscription_model_test.cc)
+                scenario/topics/many_topics_test.cc scenario/topics/subscription_model_test.cc
+                scenario/topics/conservation_test.cc)
 grid_join(simulations simulation)
 grid_program(simulation SOURCES ${simulations} LINK check_invariants grid_testing GTest::gmock_main)
 grid_program(gossip_simulation SOURCES unit/membership/gossip_simulation_test.cc LINK check_invariants grid_testing GTest::gmock_main)

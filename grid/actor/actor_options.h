@@ -94,7 +94,12 @@ inline constexpr char kTrustedCallers[] = "trusted-callers";
 inline constexpr char kDraining[] = "draining";  // "true": Recipients skip the actor
 // Beside kDraining: the actor's member stops, and its own Recipients still select the actor.
 inline constexpr char kMemberStops[] = "grid-member-stops";
-// The name is never used again, so any orderly end of the actor unsubscribes it from its topic.
+// Beside kDraining: the actor system stops, so publishers expect the name's next holder.
+inline constexpr char kMayReturn[] = "grid-may-return";
+// The subscriber has ended on purpose, and its name is about to be released.
+inline constexpr char kUnsubscribed[] = "grid-unsubscribed";
+// The name is never used again, so any orderly end of the actor unsubscribes it from its topic. The
+// actor outlives max_restarts.
 inline constexpr char kSingleUseName[] = "grid-single-use-name";
 // The entry is no actor, but the marker of a Kind::Subscription. The value is the actor's name.
 inline constexpr char kSubscribedActor[] = "grid-subscribed-actor";

@@ -99,7 +99,7 @@ struct ProducerOptions {
   size_t max_queue_bytes = size_t{64} << 20;
   // Decides what happens to a failed batch. Called on the thread of `io`. An exception is logged,
   // and counts as FailAndStop. Null: FailAndStop, so that no later item overtakes a failed one.
-  // It is also asked when a batch waits only for subscribers on failed members. FailAndContinue then
+  // It is also asked when a batch would fail only for subscribers that are away. FailAndContinue then
   // passes them, and after any other decision the batch keeps waiting.
   std::function<ProducerDecision(const BatchFailure& failure)> on_failure = nullptr;
   // How long Stop goes on sending the items that are left; 0 to a day.

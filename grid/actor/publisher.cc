@@ -13,7 +13,7 @@ absl::Status PublisherOptions::Check() const {
     return absl::InvalidArgumentError(
         absl::StrCat("PublisherOptions::", field, " must be ", range));
   };
-  if (max_under_way < 1 || max_under_way > 1'000) return refused("max_under_way", "1 to 1000");
+  if (max_under_way > 1'000) return refused("max_under_way", "0 to 1000");
   if (max_queue > 1'000'000) return refused("max_queue", "0 to 1000000");
   if (max_queue_bytes < 1) return refused("max_queue_bytes", "at least 1");
   if (max_behind < 1 || max_behind > 1'000'000) return refused("max_behind", "1 to 1000000");

@@ -17,6 +17,10 @@
 // reached (CallPolicy::acknowledge). Subscribers see the numbers (Sender::publication,
 // SequenceCheck).
 //
+// Delivery: OK means that each receiver has handled the message, without an error or exception. Any
+// other outcome is an error that names the receiver, and the others still get the message.
+// grid/docs/topics.md says which subscribers are receivers.
+//
 // Order: messages are numbered in the order in which one thread calls Publish, and each subscriber
 // gets them in the order of their numbers, even with retries. Many are in flight at a time, but a
 // subscriber gets the next one only when it has reached the acknowledgement level for the previous
@@ -26,21 +30,19 @@
 //
 // Slow subscribers: by default a slow subscriber delays all others once it is `max_under_way`
 // messages behind, each at most until the policy's deadline. If the acknowledgement level is below
-// kProcessed, only a full mailbox causes a delay. A subscriber whose member is suspect or down delays
-// none: publications report it as failed, and wait for it in a queue of up to `max_behind`.
-// The wait for a full mailbox or connection uses no attempt (grid/docs/topics.md has the exceptions).
+// kProcessed, only a full mailbox causes a delay. The wait for a full mailbox or connection uses no attempt (grid/docs/topics.md has the exceptions).
 // PublisherOptions::slow avoids the delay for all slow subscribers. Each subscriber then has a queue
 // of its own, and still gets the messages in order:
 //
 //   Publisher prices(system.To(topic, Routing::All()),
 //                    {.slow = PublisherOptions::Slow::kDropOldest, .max_behind = 100});
 //
-// A subscriber that vanishes without unsubscribing, as when its member restarts, is left out of the
-// reports. Up to `max_behind` messages wait for the next holder of its name, until the policy's
-// deadline. PublisherStats::missed counts those that do not arrive.
+// A subscriber that is away, as when its member restarts, delays no other. Up to `max_behind` messages
+// wait for the next holder of its name, until the policy's deadline. Their results wait for
+// CallPolicy::hand_over, or 1 s if its member has failed, and then list it as failed with kUnavailable.
 //
 // Node::Stop, also of a client, waits for the publications that have completed and are still queued.
-// It fails with kDataLoss if one does not arrive at a group, or at a subscriber reported as reached.
+// It fails with kDataLoss if one does not arrive at a subscriber that was reported as reached.
 // The same holds for all earlier publications to the node's own subscribers.
 //
 // Copies are the same publisher. Publications in flight continue after the last copy is destroyed.
@@ -89,9 +91,9 @@ struct PublisherOptions {
   // a publisher that is created again, and notice the restart. No two publishers may have the same
   // id at a time.
   uint64_t id = 0;
-  // Publications in flight at a time; 1 to 1000. With Routing::OnePerNextSegment, the default value
-  // means 1; see "Order".
-  size_t max_under_way = 512;
+  // Publications in flight at a time, up to 1000. 0 means 512, and 1 with Routing::OnePerNextSegment;
+  // see "Order".
+  size_t max_under_way = 0;
   // Limits for the publications that are queued for sending. Beyond them Publish is rejected.
   size_t max_queue = 10'000;  // 0 to 1,000,000
   // At least 1. An empty queue accepts a publication of any size.
@@ -215,8 +217,9 @@ class Publisher {
   // failed than a Selector can hold, all subscribers get it. A subscriber that already had the
   // message recognises it by its number.
   //
-  // Completes like Publish, with an updated report: reached subscribers stay in it, and subscribers
-  // that no longer exist are left out. Fails with kInvalidArgument for a report of another
+  // Completes like Publish, with an updated report: reached subscribers stay in it. If a failed one
+  // has gone, another worker of its group gets the message; outside a group it fails with kNotFound.
+  // Fails with kInvalidArgument for a report of another
   // publisher or another incarnation.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
             typename Token = asio::use_awaitable_t<>>

@@ -1,6 +1,7 @@
 #include "grid/actor/recipients.h"
 
 #include <algorithm>
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -38,7 +39,7 @@ std::shared_ptr<CallOperation> MakeCall(const std::shared_ptr<RecipientsCore>& c
 }
 
 // What a Send to several comes to.
-absl::Status StatusOfAll(const RawResults& results) {
+absl::Status StatusOfAll(bool needs_all_names, const RawResults& results) {
   if (!results.status.ok()) return results.status;
   const absl::Status* first = nullptr;
   size_t failed = 0;
@@ -51,8 +52,15 @@ absl::Status StatusOfAll(const RawResults& results) {
     if (failed++ == 0) first = &result.answer.status();
     worst = std::max(worst, DeliveryOf(result.answer.status()));
   }
-  if (first == nullptr || results.enough) return absl::OkStatus();
-  const std::string text = absl::StrCat(failed, " of ", results.results.size(),
+  const size_t missing = needs_all_names ? results.missing.size() : 0;
+  if (failed + missing == 0 || results.enough) return absl::OkStatus();
+  absl::Status not_found;
+  if (first == nullptr) {
+    not_found =
+        absl::NotFoundError(results.missing.front().text() + " has no holder, or it drains");
+    first = &not_found;
+  }
+  const std::string text = absl::StrCat(failed + missing, " of ", results.results.size() + missing,
                                         " failed, the first: ", first->message());
   return WithDelivery(WithText(*first, text), worst, IsRemote(*first));
 }
@@ -98,9 +106,11 @@ void StartSend(const std::shared_ptr<RecipientsCore>& core, EncodedMessage&& mes
   if (core == nullptr) return completion(NoSystemError(message.encoded));
   const auto slot = completion.cancellation_slot();
   if (!core->routing().one()) {
+    // A listed name is a receiver, unless attributes select among the names.
+    const auto status = std::bind_front(&StatusOfAll, core->selector().where().empty());
     return std::make_shared<GatherOperation>(
                core, std::move(message),
-               ResultsCompletion(Converting(std::move(completion), &StatusOfAll)))
+               ResultsCompletion(Converting(std::move(completion), status)))
         ->Start(&ActorStats::sends, slot);
   }
   CandidatePtr picked;

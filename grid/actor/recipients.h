@@ -130,8 +130,9 @@ class Recipients {
   // Sends a message without a response to one target, or to all if the Routing chooses several.
   // Completes once the policy's acknowledgement level is reached. With several targets, the result
   // is OK if each has reached that level (with Routing::First(k), if k have), and otherwise the
-  // first error with the number of failures. If there is no target, the result is kNotFound, not
-  // sent, for a Routing that chooses one target, and OK for any other.
+  // first error with the number of failures. A listed name without a holder fails with kNotFound,
+  // unless the selector requires attributes. If there is no target, the result is kNotFound, not
+  // sent, for a Routing that chooses one target, and otherwise OK.
   //
   // With asio::detached, a failure is logged at a limited rate. An empty callback ignores it.
   template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,

@@ -53,16 +53,12 @@ decltype(auto) CallHear(Hear& hear, const Req& message,
   }
 }
 
-// Takes the result of a function of Hears. Logs an error, and records a success, which shows that a
-// worker is not broken.
-void OnHeard(ActorContext& context, const absl::Status& result);
-
 }  // namespace internal
 
 // `hear` takes (const Req&) or (const Req&, std::string_view topic); see Sender::topic. Both arguments
 // last until it ends. It is copyable, and must not block (actor.h). It may be a coroutine: the
 // message is then acknowledged at its end, and the next one waits for that. An error that `hear`
-// returns is logged, and does not reach the publisher.
+// returns fails that message at its publisher.
 template <typename Req, typename Hear>
 ActorFactory Hears(const MessageType<Req>& type, Hear hear) {
   using Result = decltype(internal::CallHear(hear, std::declval<const Req&>(), {}));
@@ -75,25 +71,23 @@ ActorFactory Hears(const MessageType<Req>& type, Hear hear) {
           auto running = internal::CallHear(hear, message, topic);
           if constexpr (internal::HasStatus<internal::Awaited<Result>>) {
             const auto result = co_await std::move(running);
-            internal::OnHeard(context, internal::StatusIn(result));
+            co_return internal::StatusIn(result);
           } else {
             (void)co_await std::move(running);
-            internal::OnHeard(context, absl::OkStatus());
+            co_return absl::OkStatus();
           }
-          co_return absl::OkStatus();
         });
   } else {
-    return internal::SubscriberFactory(type, [hear = std::move(hear)](const Req& message,
-                                                                      ActorContext& context) {
-      const std::string_view topic = context.sender().topic();
-      if constexpr (internal::HasStatus<Result>) {
-        internal::OnHeard(context, internal::StatusIn(internal::CallHear(hear, message, topic)));
-      } else {
-        internal::CallHear(hear, message, topic);
-        internal::OnHeard(context, absl::OkStatus());
-      }
-      return absl::OkStatus();
-    });
+    return internal::SubscriberFactory(
+        type, [hear = std::move(hear)](const Req& message, ActorContext& context) {
+          const std::string_view topic = context.sender().topic();
+          if constexpr (internal::HasStatus<Result>) {
+            return absl::Status(internal::StatusIn(internal::CallHear(hear, message, topic)));
+          } else {
+            internal::CallHear(hear, message, topic);
+            return absl::OkStatus();
+          }
+        });
   }
 }
 

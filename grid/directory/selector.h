@@ -39,8 +39,7 @@ class Selector {
   // `path` itself, if it is a name, and whatever lies below it.
   static Selector Under(Path path);
 
-  // Requires this attribute, too; a second value for a key replaces the first. A Publisher with such a
-  // selector can skip an actor that moves away from a healthy member; see grid/docs/topics.md.
+  // Requires this attribute, too; a second value for a key replaces the first.
   Selector& Where(std::string key, std::string value) &;
   Selector Where(std::string key, std::string value) &&;
   // Excludes these names.

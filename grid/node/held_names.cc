@@ -48,11 +48,12 @@ absl::StatusOr<WantedName> ParseWantedName(std::string_view text) {
 std::shared_ptr<NameHolder> HoldName(Directory& directory, asio::io_context& io, Clock& clock,
                                      WantedName wanted, std::shared_ptr<LogSink> log) {
   struct State {
-    Registration held;
+    std::shared_ptr<Registration> held;
     std::string logged;  // the last error
     std::shared_ptr<void> until_held;
   };
   const auto state = std::make_shared<State>();
+  state->held = std::move(wanted.held);
   state->until_held = std::move(wanted.until_held);
   const std::string name = wanted.name.text();
   const auto attempt = [&directory, wanted = std::move(wanted)](NameHolder::Registered registered) {
@@ -66,7 +67,7 @@ std::shared_ptr<NameHolder> HoldName(Directory& directory, asio::io_context& io,
     if (held.ok()) {
       log->Log(LogLevel::kInfo,
                absl::StrCat("registered the name ", name, ", epoch ", held->epoch()));
-      state->held = *std::move(held);
+      *state->held = *std::move(held);
       state->until_held = nullptr;
     } else if (!repeated && !absl::IsCancelled(held.status())) {
       log->Log(LogLevel::kWarning,

@@ -24,6 +24,7 @@ struct WantedName {
   Holding holding = Holding::kExclusive;
   Attributes attributes = {};
   std::shared_ptr<void> until_held = nullptr;  // released after the first registration
+  std::shared_ptr<Registration> held = std::make_shared<Registration>();  // gets each registration
 };
 // Reads "[shared:]NAME[=KEY:VALUE,...]". kInvalidArgument says what is wrong.
 absl::StatusOr<WantedName> ParseWantedName(std::string_view text);

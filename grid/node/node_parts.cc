@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "grid/actor/internal/host/resident.h"
 #include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/actor/internal/supervise/reviver.h"
 #include "grid/actor/internal/system/system_core.h"
@@ -40,13 +41,6 @@ std::vector<std::string> LiveMembers(const Membership* membership) {
     if (member.state != MemberState::kDown) names.push_back(member.name);
   }
   return names;
-}
-
-bool HoldsLease(const ClusterMembership* members, const std::string& name) {
-  if (members == nullptr) return false;
-  const std::shared_ptr<const MembershipView> registered = members->registered().View();
-  const Member* const member = registered->Find(name);
-  return member != nullptr && member->state == MemberState::kUp;
 }
 
 bool Rebalances(const KindTable& table) {
@@ -234,10 +228,6 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
     // Not all peers: the program may have added some that belong to another cluster.
     election_->AlsoAsk([weak = std::weak_ptr(members_)] { return LiveMembers(weak.lock().get()); });
   }
-  SystemCore::Of(*actors_).context()->locations().departed_patterns().SetLeases(
-      [weak = std::weak_ptr(members_)](const std::string& member) {
-        return HoldsLease(weak.lock().get(), member);
-      });
   if (!options_.client) {
     load_ = std::make_unique<LoadReport>(io_, manager, *actors_, members_->gossip(), clock_);
     comparison_ = std::make_unique<SettingsComparison>(
@@ -353,7 +343,7 @@ void NodeParts::HoldMarkers() {
   for (const auto& [path, kind] : kinds_->kinds().kinds()) {
     for (const Kind::Subscription& subscription : kind.subscriptions) {
       const Name name = *subscription.Marker();
-      std::shared_ptr<NameHolder>& holder = former[name];
+      auto& [holder, held] = former[name];
       if (holder == nullptr) {
         // Senders of release 0.3.0 know no markers, but skip an entry that drains.
         WantedName marker{
@@ -361,10 +351,15 @@ void NodeParts::HoldMarkers() {
             .holding = Holding::kShared,
             .attributes = {{kSubscribedActor, subscription.actor}, {kDraining, "true"}},
             .until_held = pending_markers_};
+        held = marker.held;
         holder = HoldName(directory(), io_, *clock_, std::move(marker), options_.manager.log);
       }
-      markers_.emplace(name, holder);
+      markers_.emplace(name, former[name]);
     }
+  }
+  for (const auto& [name, marker] : former) {
+    if (!markers_.contains(name) && *marker.held)
+      ReleaseAsUnsubscribed(std::move(*marker.held), [](const absl::Status&) {});
   }
 }
 

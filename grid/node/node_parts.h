@@ -134,7 +134,11 @@ class NodeParts {
   HostedDirectory names_;
   std::shared_ptr<ElectionRounds> election_;       // null unless the directory is hosted
   std::vector<std::shared_ptr<NameHolder>> held_;  // NodeOptions::names
-  std::map<Name, std::shared_ptr<NameHolder>> markers_;
+  struct Marker {
+    std::shared_ptr<NameHolder> holder;
+    std::shared_ptr<Registration> held;
+  };
+  std::map<Name, Marker> markers_;
   // Each marker shares this until it is registered.
   const std::shared_ptr<void> pending_markers_ = std::make_shared<char>();
   std::shared_ptr<ActorSystem> actors_;

@@ -423,7 +423,9 @@ TEST_F(DeclaredSubscriptionTest, BoundedQueueWaitsForTheOnlyHost) {
   for (const int number : {1, 2}) EXPECT_EQ(Publish(number), absl::OkStatus());
   EXPECT_EQ(StopMember(0), absl::OkStatus());
   simulation_->RunFor(seconds(5));
-  for (int number = 3; number <= 7; ++number) EXPECT_EQ(Publish(number), absl::OkStatus());
+  for (int number = 3; number <= 7; ++number)
+    EXPECT_EQ(DeliveryOf(Publish(number)),
+              number <= 5 ? Delivery::kMaybeExecuted : Delivery::kNotSent);
   StartMember(0);
   EXPECT_EQ(received(), (std::vector<int>{1, 2, 3, 4, 5}));
   EXPECT_EQ(publisher_->Stats().missed, 2u);

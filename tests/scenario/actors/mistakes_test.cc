@@ -187,15 +187,8 @@ TEST_F(ActorMistakesTest, CoroutineSubscriberHandlesOneMessageAtATime) {
     co_return absl::DataLossError("no disk");
   }));
   simulation_.actors(0).Topic("app/news").Send(kNote, 1, [](const absl::Status&) {});
-  EXPECT_EQ(Publish(2), absl::OkStatus());
+  EXPECT_EQ(Publish(2).code(), absl::StatusCode::kDataLoss);
   EXPECT_THAT(events_, ElementsAre(1, -1, 2, -2));
-  EXPECT_EQ(Warnings("the subscriber has failed: DATA_LOSS: no disk"), 2u);
-}
-
-TEST_F(ActorMistakesTest, ErrorsOfASubscriberAreLoggedAtALimitedRate) {
-  Start(Hears(kNote, [](int) { return absl::DataLossError("no disk"); }));
-  for (int i = 0; i < 30; ++i) EXPECT_EQ(Publish(i), absl::OkStatus());
-  EXPECT_EQ(Warnings("no disk"), 10u);
 }
 
 TEST_F(ActorMistakesTest, ErrorsOfTimersAreLogged) {

@@ -380,11 +380,8 @@ class VanishingSubscriberTest : public RoutingTest {
   }
   void Publish(int count) {
     for (int i = 0; i < count; ++i) {
-      testing::Probe<absl::Status> sent("Send");
-      news_->Send(kNews, ++number_, sent.Handler());
+      news_->Send(kNews, ++number_, [this](const absl::Status& sent) { ++results_[sent.code()]; });
       cluster_->RunFor(milliseconds(100));
-      EXPECT_TRUE(sent.done());
-      EXPECT_EQ(Await(sent), absl::OkStatus());
       EXPECT_EQ(steady_.size(), static_cast<size_t>(number_));
     }
   }
@@ -395,10 +392,14 @@ class VanishingSubscriberTest : public RoutingTest {
   uint64_t MissedInTheEnd() {
     cluster_->RunFor(seconds(70));
     Publish(1);
-    return news_->Stats().missed;
+    const uint64_t missed = news_->Stats().missed;
+    EXPECT_EQ(results_[absl::StatusCode::kUnavailable], missed);
+    EXPECT_EQ(results_[absl::StatusCode::kOk] + missed, static_cast<uint64_t>(number_));
+    return missed;
   }
 
   std::vector<int> steady_, heard_;
+  std::map<absl::StatusCode, uint64_t> results_;
   std::optional<Publisher> news_;
   int number_ = 0;
 };

@@ -235,9 +235,7 @@ TEST_F(PatternCostsTest, QuietTopicsReleaseAnEndedSubscriberAndKeepTheOthers) {
   fleet.WarmUp(topics_, kOtherHost);
   const std::weak_ptr<internal::Candidate> known = SubscriptionOfTheActor(fleet);
   fleet.Unsubscribe(leaves);
-  fleet.simulation.RunFor(seconds(55));
-  EXPECT_FALSE(known.expired());
-  fleet.simulation.RunFor(seconds(10));
+  fleet.simulation.RunFor(seconds(35));  // the next sweep
   EXPECT_TRUE(known.expired());
   fleet.WarmUp(topics_, kOtherHost);
   EXPECT_EQ(fleet.simulation.actors(kHost).Stats().missing, 0u);

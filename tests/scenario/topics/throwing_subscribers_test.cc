@@ -1,4 +1,4 @@
-// A function of Node::Subscribe outlives its exceptions, unlike other actors.
+// A function of Node::Subscribe outlives its exceptions, unlike other actors. Each fails its publication.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -43,14 +43,14 @@ class ThrowingSubscriberTest : public ::testing::Test {
                       [](const Line& line) { return absl::IsInternal(line.status); }));
   }
   void ExpectToOutliveItsExceptions() {
-    EXPECT_EQ(PublishBurst(), 10);
+    EXPECT_EQ(PublishBurst(), 50);
     EXPECT_EQ(handled_, 50);
     EXPECT_EQ(host().Stats().exceptions, 50u);
     EXPECT_EQ(host().Stats().restarts, 10u);
-    EXPECT_EQ(fleet_.simulation.cluster().log(kHost).Count("skips the messages"), 10u) << "of 40";
     fleet_.simulation.RunFor(seconds(61));
-    EXPECT_EQ(PublishBurst(), 10) << "in the next restart_window";
+    EXPECT_EQ(PublishBurst(), 50);
     EXPECT_EQ(handled_, 100);
+    EXPECT_EQ(host().Stats().restarts, 20u) << "in the next restart_window";
   }
   Publisher ToGroups() {
     return Publisher(fleet_.simulation.actors(kClient).To(Selector::Under(*Path::Parse("room/1")),
@@ -62,115 +62,45 @@ class ThrowingSubscriberTest : public ::testing::Test {
   Fleet fleet_{Fleet::Options()};
 };
 
-TEST_F(ThrowingSubscriberTest, FunctionSkipsMessagesBeyondTheRestartLimit) {
+TEST_F(ThrowingSubscriberTest, FunctionOutlivesTheRestartLimit) {
   Subscribe(Hears(kLine, [this](const std::string& line) { Handle(line); }));
   ExpectToOutliveItsExceptions();
 }
 
-TEST_F(ThrowingSubscriberTest, CoroutineSkipsMessagesBeyondTheRestartLimit) {
+TEST_F(ThrowingSubscriberTest, CoroutineOutlivesTheRestartLimit) {
   Subscribe(Hears(kLine, [this](const std::string& line) { return HandleLater(line); }));
   ExpectToOutliveItsExceptions();
 }
 
-TEST_F(ThrowingSubscriberTest, WorkerSkipsBadJobsAmongGoodOnes) {
-  Subscribe(Hears(kLine, [this](const std::string& line) { Handle(line); }), "room/1/workers");
-  EXPECT_EQ(PublishBurst(ToGroups()), 10);
-  EXPECT_EQ(handled_, 50);
-}
-
-TEST_F(ThrowingSubscriberTest, CoroutineWorkerSkipsBadJobsAmongGoodOnes) {
-  Subscribe(Hears(kLine, [this](const std::string& line) { return HandleLater(line); }),
-            "room/1/workers");
-  EXPECT_EQ(PublishBurst(ToGroups()), 10);
-  EXPECT_EQ(handled_, 50);
-}
-
-TEST_F(ThrowingSubscriberTest, WorkerThatFailsEveryJobLeavesItsShareToTheOthers) {
+TEST_F(ThrowingSubscriberTest, WorkerThatFailsEveryJobStaysAndEachJobIsReported) {
   Subscribe(Hears(kLine, kThrow), "room/1/workers");
   Subscribe(Hears(kLine, [this](const std::string&) { ++handled_; }), "room/1/workers");
-  EXPECT_EQ(PublishBurst(ToGroups()), 11);
-  EXPECT_EQ(handled_, 89);
-  EXPECT_EQ(host().Stats().restart_limit, 1u);
+  EXPECT_EQ(PublishBurst(ToGroups()), 50);
+  EXPECT_EQ(handled_, 50);
+  EXPECT_EQ(host().Stats().restart_limit, 0u);
 }
 
-TEST_F(ThrowingSubscriberTest, ReturnedErrorsDoNotSaveAWorker) {
-  Subscribe(Hears(kLine,
-                  [this](const std::string& line) {
-                    Handle(line);
-                    return absl::InvalidArgumentError("an odd line");
-                  }),
-            "room/1/workers");
-  EXPECT_EQ(PublishBurst(ToGroups()), 11);
-  EXPECT_EQ(host().Stats().restart_limit, 1u);
-}
-
-TEST_F(ThrowingSubscriberTest, ReturnedErrorsDoNotSaveACoroutineWorker) {
-  Subscribe(Hears(kLine,
-                  [this](const std::string& line) -> asio::awaitable<absl::Status> {
-                    co_await HandleLater(line);
-                    co_return absl::InvalidArgumentError("an odd line");
-                  }),
-            "room/1/workers");
-  EXPECT_EQ(PublishBurst(ToGroups()), 11);
-  EXPECT_EQ(host().Stats().restart_limit, 1u);
-}
-
-TEST_F(ThrowingSubscriberTest, UnreadableJobsDoNotSaveAWorker) {
-  Subscribe(Hears(kLine, kThrow), "room/1/workers");
-  const Publisher jobs = ToGroups();
-  const auto ignore = [](const absl::Status&) {};
-  for (int i = 0; i < 11; ++i) {
-    jobs.Send(MessageType<int>{kLine.name()}, i, ignore);
-    jobs.Send(kLine, std::string("0"), ignore);
-    fleet_.simulation.RunFor(seconds(1));
-  }
-  EXPECT_GE(host().Stats().unread, 11u);
-  EXPECT_EQ(host().Stats().restart_limit, 1u);
-}
-
-TEST_F(ThrowingSubscriberTest, MessagesForAllDoNotSaveAWorkerThatFailsEveryJob) {
-  Subscribe(Hears(kLine, [this](const std::string& line) { Handle(line); }), "room/1/workers");
-  const Publisher jobs = ToGroups(), news = fleet_.simulation.actors(kClient).Topic("room/1");
-  for (int i = 0; i < 11; ++i) {
-    EXPECT_EQ(host().Stats().restart_limit, 0u);
-    for (const bool is_job : {true, false}) {
-      (is_job ? jobs : news).Send(kLine, std::string(is_job ? "0" : "1"), [](const absl::Status&) {
-      });
-      fleet_.simulation.RunFor(seconds(1));
-    }
-  }
-  EXPECT_EQ(handled_, 10);
-  EXPECT_EQ(host().Stats().restart_limit, 1u);
-}
-
-TEST_F(ThrowingSubscriberTest, WorkerThatHasFailedForAllMessagesEndsAtItsFirstJob) {
-  Subscribe(Hears(kLine, kThrow), "room/1/workers");
-  Subscribe(Hears(kLine, [this](const std::string&) { ++handled_; }), "room/1/workers");
-  ASSERT_EQ(PublishBurst(), 10);
-  EXPECT_EQ(PublishBurst(ToGroups()), 1);
-  EXPECT_EQ(handled_, 100 + 99);
-}
-
-TEST_F(ThrowingSubscriberTest, FunctionOutsideAGroupOutlivesExceptionsInARow) {
-  Subscribe(Hears(kLine, kThrow));
-  EXPECT_EQ(PublishBurst(), 10);
-  EXPECT_EQ(host().Stats().exceptions, 100u);
-}
-
-TEST_F(ThrowingSubscriberTest, PatternSkipsItsCopiesOfJobs) {
-  Subscribe(Hears(kLine, kThrow), "room/*");
-  EXPECT_EQ(PublishBurst(ToGroups()), 10);
-  EXPECT_EQ(host().Stats().exceptions, 100u);
+TEST_F(ThrowingSubscriberTest, ReturnedErrorsFailTheirPublications) {
+  Subscribe(Hears(kLine, [](const std::string& line) {
+    return std::stoi(line) % 10 == 0 ? absl::InternalError("no disk") : absl::OkStatus();
+  }));
+  Subscribe(Hears(kLine, [](const std::string& line) -> asio::awaitable<absl::Status> {
+    co_return std::stoi(line) % 10 == 1 ? absl::InternalError("no disk") : absl::OkStatus();
+  }));
+  EXPECT_EQ(PublishBurst(), 20);
+  EXPECT_EQ(DeliveryOf(fleet_.lines.at(90).status), Delivery::kExecuted);
+  EXPECT_EQ(host().Stats().restarts, 0u);
 }
 
 TEST_F(ThrowingSubscriberTest, ActorThatTheProgramStartsKeepsItsRestartLimit) {
-  host().Start(
-      *Name::Parse("room/1/own"), Hears(kLine, [this](const std::string& line) { Handle(line); }),
-      {.holding = Holding::kShared, .attributes = {{kSingleUseName, "true"}}}, asio::detached);
+  host().Start(*Name::Parse("room/1/own"),
+               Hears(kLine, [this](const std::string& line) { Handle(line); }),
+               {.holding = Holding::kShared}, asio::detached);
   fleet_.simulation.RunFor(seconds(2));
   EXPECT_EQ(PublishBurst(), 11);
   EXPECT_EQ(handled_, 10);
   EXPECT_EQ(host().Stats().restart_limit, 1u);
+  EXPECT_EQ(fleet_.lines.back().status.code(), absl::StatusCode::kUnavailable);
 }
 
 }  // namespace

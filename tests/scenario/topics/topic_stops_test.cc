@@ -626,8 +626,12 @@ TEST(OwnSubscriptionsTest, NewPublishersFindUsersThatAreMoving) {
     chat.BeginStop(chat.host);
     chat.simulation.RunFor(milliseconds(400));
     // The second publisher begins when its node knows that the subscriptions are closed.
-    for (int i = 0; i < 2; ++i) chat.MakePublisher(kClient, /*groups=*/false);
-    EXPECT_TRUE(chat.received.empty());
+    for (int i = 0; i < 2; ++i) {
+      chat.publisher.emplace(chat.simulation.actors(kClient).To(
+          Selector::Under(*Path::Parse("t/orders")), Routing::All()));
+      chat.Publish(1);
+    }
+    EXPECT_TRUE(chat.received.empty() && chat.outcomes.empty());
     EXPECT_EQ(chat.AwaitStop(chat.host), absl::OkStatus());
     EXPECT_LT(chat.took[chat.host], seconds(2));
     chat.simulation.RunFor(seconds(2));

@@ -41,15 +41,6 @@ namespace grid::internal {
 
 struct ActorSubscriptions;
 
-// The factory of a function of Node::Subscribe. Its actor outlives max_restarts, because no other
-// would take its place.
-struct SubscribedFunction {
-  absl::StatusOr<std::unique_ptr<Actor>> operator()() const { return make(); }
-
-  ActorFactory make;
-  int64_t exceptions_since_job = 0;  // since its last successful one
-};
-
 class ActorCell final : public ResidentBox {
  public:
   // `options` were checked.
@@ -100,13 +91,12 @@ class ActorCell final : public ResidentBox {
   bool CancelTimer(ActorTimer timer);
   // Logs an error that no caller receives, at a limited rate.
   void LogFailure(const char* event, const absl::Status& error);
-  // See internal::OnHeard.
-  static void OnHeard(ActorContext& context, const absl::Status& result);
   std::shared_ptr<ActorSubscriptions>& subscriptions() { return subscriptions_; }
   bool has_stop_hook() const { return launched_ && actor_->stop_hook_ != nullptr; }
   bool stopped_itself() const { return stopped_itself_; }
   void StopSelf(StopMode mode) {
     stopped_itself_ = true;
+    SetEnding(Ending::kOnPurpose);
     runtime_->stop_self != nullptr ? runtime_->stop_self(mode) : Stop(mode);
   }
   // Runs `body` beside the handlers. The actor waits for it before it ends. When `body` ends, the
@@ -160,12 +150,6 @@ class ActorCell final : public ResidentBox {
   void OnException(std::string_view where, const std::exception_ptr& thrown);
   // The same for the handler of `letter`, which gets its response.
   void OnHandlerException(Letter& letter, const std::exception_ptr& thrown);
-  // Any other letter counts as a job: that of a consumer group, or a direct message.
-  static bool IsForAll(const Letter& letter) {
-    return letter.sender != nullptr && letter.sender->for_all;
-  }
-  // Counts the exception for `letter`, and returns whether the actor continues without a restart.
-  bool OutlivesException(const Letter& letter);
   // As OnException, for a start. Returns its outcome.
   absl::Status StartError(std::string_view where, const std::exception_ptr& thrown);
 
@@ -254,7 +238,6 @@ class ActorCell final : public ResidentBox {
   bool hook_waits_ : 1 = false;   // for its permit
   bool interrupted_ : 1 = false;  // a kill or an exception may have left the state half changed
   bool in_plain_handler_ : 1 = false;  // its response may resume a lane before it returns
-  bool has_done_job_ : 1 = false;      // since the last exception
 
   std::atomic<Stopping> stopping_{Stopping::kNo};  // any thread; changed with the lock
 };

@@ -97,6 +97,8 @@ void ActorCell::RunStopHook() {
     if (waited) SkipStopHook();
     return;
   }
+  if (may_return())
+    runtime_->hook_permits->OnBegun(this, [this] { return RunsHere() ? epoch() : 0; });
   const Lane lane = NewLane();
   // Without a limit, two hooks that call each other's actors would hold both names.
   const TimePoint end = runtime_->clock->Now() + options_.stop_timeout;

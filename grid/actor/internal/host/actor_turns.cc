@@ -159,7 +159,8 @@ void ActorCell::OnUnknownType(Letter& letter) {
     ForEachMatch(own->by_topic, letter.sender->topic(),
                  [&](const auto& box) { by_pattern |= IsNameOfPattern(box->name().text()); });
   }
-  if (!by_pattern && !(IsForAll(letter) && options_.attributes.contains(kSingleUseName))) {
+  const bool for_all = letter.sender != nullptr && letter.sender->for_all;
+  if (!by_pattern && !(for_all && options_.attributes.contains(kSingleUseName))) {
     Count(runtime_->counters[&ActorStats::unknown_type]);
     return letter.reply.Refuse(UnknownTypeError(name().text(), letter.type()));
   }

@@ -18,13 +18,31 @@ void HookPermits::Release(const void* owner) {
   std::unique_lock lock(mutex_);
   if (extra_owners_.extract(owner).empty()) --used_;
   ++released_;
+  running_.erase(owner);
+  any_runs_ = !running_.empty();
   Grant(lock);
+}
+
+void HookPermits::OnBegun(const void* owner, std::function<uint64_t()> epoch_here) {
+  const std::lock_guard lock(mutex_);
+  running_.emplace(owner, std::move(epoch_here));
+  any_runs_ = true;
+}
+
+uint64_t HookPermits::CallingHook() {
+  if (!any_runs_.load(std::memory_order_relaxed)) return 0;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [owner, epoch_here] : running_) {
+    if (const uint64_t epoch = epoch_here()) return epoch;
+  }
+  return 0;
 }
 
 void HookPermits::Clear() {
   std::array<Queue, kRanks> dropped;  // destroyed without the lock
   std::lock_guard lock(mutex_);
   dropped.swap(queues_);
+  running_.clear();
 }
 
 void HookPermits::Enqueue(Request request) {

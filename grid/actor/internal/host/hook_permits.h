@@ -14,10 +14,12 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -50,6 +52,11 @@ class HookPermits final : public std::enable_shared_from_this<HookPermits> {
   void set_limit(size_t limit) { limit_ = std::max<size_t>(limit, 1); }
   void Acquire(Request request);
   void Release(const void* owner);
+  // The hook of `owner` runs from now until its Release. `epoch_here` returns the actor's epoch if the caller
+  // is inside that hook, and otherwise 0.
+  void OnBegun(const void* owner, std::function<uint64_t()> epoch_here);
+  // The epoch of the actor whose hook is the caller, or 0.
+  uint64_t CallingHook();
   // Drops the requests that wait.
   void Clear();
 
@@ -69,8 +76,10 @@ class HookPermits final : public std::enable_shared_from_this<HookPermits> {
 
   const std::shared_ptr<Alarms> alarms_;
   size_t limit_ = ActorLimits().max_stop_hooks;
+  std::atomic<bool> any_runs_{false};
   std::mutex mutex_;  // guards the rest
-  size_t used_ = 0;   // regular permits
+  std::map<const void*, std::function<uint64_t()>> running_;
+  size_t used_ = 0;  // regular permits
   size_t extra_limit_ = 0;
   std::multiset<const void*> extra_owners_;
   uint64_t released_ = 0, last_number_ = 0;

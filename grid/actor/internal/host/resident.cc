@@ -19,6 +19,16 @@ Attributes WithTrustedCallers(Attributes attributes,
   return attributes;
 }
 
+void ReleaseAsUnsubscribed(Registration registration,
+                           std::function<void(const absl::Status&)> released) {
+  const auto marked = std::make_shared<Registration>(std::move(registration));
+  Attributes attributes = marked->entry().attributes;
+  attributes[kUnsubscribed] = "true";
+  marked->Update(
+      std::move(attributes), std::chrono::seconds(1),
+      [marked, released = std::move(released)](const absl::Status&) { marked->Release(released); });
+}
+
 Resident::Resident(std::shared_ptr<ActorRuntime> runtime, Registration registration,
                    std::vector<std::string> trusted_callers)
     : runtime_(std::move(runtime)),
@@ -68,11 +78,15 @@ void Resident::Stop(StopMode mode) {
   const auto box = AskToStop(mode);
   if (box == nullptr) return;
   box->MarkStopAwaited();
+  box->NoteEnding(Ending::kOnPurpose);
   box->Stop(mode);
 }
 
 void Resident::Retire() {
-  if (const auto box = AskToStop(StopMode::kAfterQueue)) box->Retire();
+  const auto box = AskToStop(StopMode::kAfterQueue);
+  if (box == nullptr) return;
+  box->NoteEnding(Ending::kMoves);
+  box->Retire();
 }
 
 bool Resident::stopping() const {
@@ -129,10 +143,10 @@ void Resident::Refuse(Completion<absl::Status> completion, absl::Status why) {
   CompleteOn(runtime_->control, std::move(completion), std::move(why));
 }
 
-void Resident::MarkDraining(bool member_stops, std::function<void()> done) {
+void Resident::MarkDraining(const char* reason, std::function<void()> done) {
   Attributes attributes = entry().attributes;
   attributes[kDraining] = "true";
-  if (member_stops) attributes[kMemberStops] = "true";
+  if (reason != nullptr) attributes[reason] = "true";
   StartUpdate(std::move(attributes), std::chrono::milliseconds(0),
               Completion<absl::Status>([done = std::move(done)](const absl::Status&) { done(); }));
 }
@@ -190,6 +204,9 @@ void Resident::End(const absl::Status& why, std::function<void()> done) {
   if (runtime_->member_stops) {
     const std::chrono::milliseconds limit(runtime_->cuts_backlogs ? 100 : 1'000);
     runtime_->alarms->After(limit, IfAlive(waiting_.get(), &WaitingList::Tell, why));
+  } else if (box != nullptr && box->has_unsubscribed() && box->is_subscriber() &&
+             !registration.entry().attributes.contains(kSingleUseName)) {
+    return ReleaseAsUnsubscribed(std::move(registration), std::move(released));
   }
   registration.Release(std::move(released));
 }

@@ -33,6 +33,11 @@ namespace grid::internal {
 Attributes WithTrustedCallers(Attributes attributes,
                               const std::vector<std::string>& trusted_callers);
 
+// Marks the entry kUnsubscribed before its release, because a quiet publisher can't ask this member once
+// that has gone too.
+void ReleaseAsUnsubscribed(Registration registration,
+                           std::function<void(const absl::Status&)> released);
+
 class Resident final : public std::enable_shared_from_this<Resident> {
  public:
   // Completions without an executor of their own run on `io`. `trusted_callers` stay the same.
@@ -63,10 +68,10 @@ class Resident final : public std::enable_shared_from_this<Resident> {
   // Completes once the publishers of other nodes know of this subscription, perhaps inside this call.
   // See ConfirmationQueue for the credit.
   void AwaitPublishers(bool spends_credit, Completion<absl::Status> completion);
-  // Marks the registration kDraining, so that resolvers skip it. `member_stops`: also with
-  // kMemberStops. `done` is called when the directory has responded.
+  // Marks the registration kDraining, so that resolvers skip it, and with the attribute `reason` unless
+  // that is null. `done` is called when the directory has responded.
   void MarkDraining(
-      bool member_stops = false, std::function<void()> done = [] {});
+      const char* reason = nullptr, std::function<void()> done = [] {});
   // Keeps what registers a shared name again, until the resident ends. Null afterwards.
   void SetHolder(std::shared_ptr<NameHolder> holder);
   std::shared_ptr<NameHolder> holder() const;

@@ -53,6 +53,8 @@ ResidentBox::ResidentBox(std::shared_ptr<ActorRuntime> runtime, Name name,
 // --- Letters ---
 
 bool ResidentBox::Put(Letter&& letter) {
+  if (letter.sender->publication.has_value() && name_.text().starts_with(letter.sender->topic()))
+    SetSubscriber();
   if (closed_to_others() && letter.sender->process.connection != 0) [[unlikely]] {
     RefuseClosed(letter);
     return false;
@@ -177,7 +179,9 @@ void ResidentBox::RefuseClosed(Letter& letter, const absl::Status& cause) const 
   Count(runtime_->counters[&ActorStats::closed]);
   has_refused_.store(true, std::memory_order_relaxed);
   if (!letter.reply) ++runtime_->lost;
-  letter.reply.Refuse(ClosedBecause(name_.text(), cause));
+  const absl::Status closed = ClosedBecause(name_.text(), cause);
+  const bool unsubscribed = has_unsubscribed() && letter.sender->publication.has_value();
+  letter.reply.Refuse(unsubscribed ? WithFate(closed, TargetFate::kEnded) : closed);
 }
 
 void ResidentBox::RefuseExpired(Letter& letter) const {

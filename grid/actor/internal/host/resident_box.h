@@ -59,6 +59,9 @@ class BoxAnswers final : public AnswerObserver {
   std::atomic<bool> killed_{false};
 };
 
+// Why an actor or its subscription ends. Publishers keep the messages of one that has failed or moves.
+enum class Ending : uint8_t { kUnknown, kOnPurpose, kNeverStarted, kFailed, kMoves };
+
 class ResidentBox : public LetterBox, public std::enable_shared_from_this<ResidentBox> {
  public:
   using StoppedFunction = absl::AnyInvocable<void(const absl::Status& why)>;
@@ -92,6 +95,18 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   bool closed_to_others() const { return closed_to_others_.load(std::memory_order_relaxed); }
   // Notes that a caller waits for the end. That caller may be a stop hook (HookPermits).
   void MarkStopAwaited() { stop_awaited_ = true; }
+  Ending ending() const { return ending_; }
+  bool may_return() const { return ending_ >= Ending::kFailed; }
+  // A supervisor also stops the actors of a stopping member, in order to start them elsewhere.
+  bool has_unsubscribed() const { return ending_ == Ending::kOnPurpose && !runtime_->member_stops; }
+  void SetEnding(Ending ending) { ending_ = ending; }
+  // The same, unless the box has an ending already.
+  void NoteEnding(Ending ending) {
+    Ending unknown = Ending::kUnknown;
+    ending_.compare_exchange_strong(unknown, ending);
+  }
+  // Whether a publisher has sent to it, because of its own name.
+  bool is_subscriber() const { return is_subscriber_.load(std::memory_order_relaxed); }
   // The lease is lost. An exclusive holder is killed, with kAborted.
   void LoseLease(const absl::Status& why);
   // Calls `callback` once when it has stopped, and nothing of it runs any more; inside this call
@@ -105,6 +120,9 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   ResidentBox(std::shared_ptr<ActorRuntime> runtime, Name name, const MailboxOptions& mailbox,
               Holding holding);
 
+  void SetSubscriber() {
+    if (!is_subscriber()) is_subscriber_ = true;
+  }
   // Looks for letters; called without the lock. `looking_` is true by now.
   virtual void Wake() = 0;
 
@@ -162,6 +180,8 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   const Name name_;
   const MailboxOptions mailbox_;
   const Holding holding_;
+  std::atomic<Ending> ending_{Ending::kUnknown};
+  std::atomic<bool> is_subscriber_{false};
   std::atomic<size_t> held_letters_{0};
   std::atomic<size_t> held_bytes_{0};
   std::vector<StoppedFunction> on_stopped_ ABSL_GUARDED_BY(mutex_);

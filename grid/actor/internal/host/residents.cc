@@ -142,6 +142,17 @@ void Residents::Remove(const Name& name, uint64_t epoch) {
   }
 }
 
+void Residents::NoteVanished(uint64_t epoch) {
+  const std::lock_guard lock(vanished_mutex_);
+  vanished_.insert(epoch);
+  alarms_->After(kVanishedRemembered, IfAlive(this, &Residents::ForgetVanished, epoch));
+}
+
+void Residents::ForgetVanished(uint64_t epoch) {
+  const std::lock_guard lock(vanished_mutex_);
+  vanished_.erase(epoch);
+}
+
 bool Residents::Trusts(std::string_view name, const Slot& slot, const Sender& sender) const {
   // Check the topic, because the access rules judge only one of the name and the topic.
   const std::string_view topic = sender.topic();
@@ -332,7 +343,10 @@ void Residents::RefuseMissing(const LocalDelivery& to, Letter& letter) {
       HasRegisteredAgain(to) ? TargetFate::kRegisteredAgain : TargetFate::kEnded;
   const absl::Status why = WithFate(
       released ? NoSuchTargetError(to.name, to.epoch, view()) : ClosedError(to.name), fate);
-  const bool vanished = !released || stopping_ || to.epoch < least_epoch_;
+  std::unique_lock lock(vanished_mutex_);
+  const bool vanished =
+      !released || stopping_ || to.epoch < least_epoch_ || vanished_.contains(to.epoch);
+  lock.unlock();
   letter.reply.Answer(vanished && letter.sender->publication.has_value() ? AsVanished(why) : why);
 }
 

@@ -12,6 +12,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -46,6 +47,9 @@ struct LocalDelivery {
   DeliveryOrder local_order = {};
 };
 
+// How long a member notifies publishers that an ended subscriber may return.
+inline constexpr std::chrono::seconds kVanishedRemembered{60};
+
 class Residents final : public std::enable_shared_from_this<Residents> {
  public:
   // `self`: our own member, whose letters are always trusted.
@@ -74,6 +78,8 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   void SetStopping() { stopping_ = true; }
   // The same for the subscribers so far, whose lease was lost.
   void OnLeaseLost() { least_epoch_ = view() + 1; }
+  // The same for one actor that has failed or moves, until the watches have surely reported that.
+  void NoteVanished(uint64_t epoch);
   // From now on all mailboxes are closed to other nodes, unless `admits` their name or the actor
   // is retiring. At most once.
   using Admission = std::function<bool(const std::string& node)>;
@@ -164,6 +170,7 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   [[gnu::cold]] static bool KeepEarly(Shard& shard, const LocalDelivery& to, Letter& letter,
                                       bool registered) ABSL_EXCLUSIVE_LOCKS_REQUIRED(shard.mutex);
   bool HasRegisteredAgain(const LocalDelivery& to);
+  void ForgetVanished(uint64_t epoch);
   [[gnu::cold]] void RefuseMissing(const LocalDelivery& to, Letter& letter);
   [[gnu::cold]] void RefuseUntrusted(const LocalDelivery& to, Letter& letter);
   // False: the call was here before, and RememberedCalls answers it.
@@ -179,6 +186,8 @@ class Residents final : public std::enable_shared_from_this<Residents> {
   std::atomic<uint64_t> least_epoch_{UINT64_MAX};  // lower ones belong to an earlier lease
   std::atomic<bool> stopping_{false}, restricted_{false};
   Admission admits_;  // constant once `restricted_`
+  std::mutex vanished_mutex_;
+  std::set<uint64_t> vanished_ ABSL_GUARDED_BY(vanished_mutex_);  // epochs
   std::atomic<uint64_t> missing_{0};
   std::atomic<uint64_t> untrusted_{0};
 };

@@ -20,16 +20,15 @@ namespace grid::internal {
 
 class SubscriptionBox final : public ResidentBox, public CreationNumber {
  public:
-  // Publishers keep the messages of an actor that has failed or moves, because it may subscribe again.
-  enum class Ending { kOnPurpose, kActorFailed, kActorMoves };
-
   // `holding` is that of the actor.
   SubscriptionBox(ResidentBox& actor, Holding holding, const Name& subscriber)
       : ResidentBox(actor.runtime(), subscriber, MailboxOptions(), Holding::kShared),
         actor_(actor.weak_from_this()),
         actor_epoch_(actor.epoch()),
         actor_lease_(holding == Holding::kExclusive ? std::optional(actor.lease()) : std::nullopt),
-        registered_(std::make_shared<WaitingList>(runtime_->control)) {}
+        registered_(std::make_shared<WaitingList>(runtime_->control)) {
+    SetSubscriber();
+  }
 
   WaitingList& registered() { return *registered_; }
   bool closed() const { return closed_; }
@@ -37,28 +36,28 @@ class SubscriptionBox final : public ResidentBox, public CreationNumber {
   // The actor; null once the subscription has ended.
   std::shared_ptr<ResidentBox> Receiver() const { return closed_ ? nullptr : actor_.lock(); }
   bool actor_lost_its_name() const { return actor_lease_.has_value() && !actor_lease_->valid(); }
-  void End(Ending ending) {
-    ending_ = ending;
-    Stop(StopMode::kKill);
+  // False: it has ended before.
+  bool End(Ending ending) {
+    SetEnding(ending);
+    return StopBecause(StopMode::kKill, absl::OkStatus());
   }
-  Ending ending() const { return ending_; }
   // Whether the box has ended, and its name is released or kept on purpose (subscription_ends.h).
   bool released() const { return released_; }
   void SetReleased() { released_ = true; }
 
   bool Put(Letter&& letter) override {
     if (const auto actor = Receiver()) return actor->Put(std::move(letter));
-    if (ending_ == Ending::kOnPurpose) {
+    if (!may_return()) {
       RefuseClosed(letter);
     } else {
       const absl::Status why = AsVanished(ClosedError(name().text()));
-      letter.reply.Refuse(ending_ == Ending::kActorMoves ? why : WithFate(why, TargetFate::kEnded));
+      letter.reply.Refuse(ending() == Ending::kMoves ? why : WithFate(why, TargetFate::kEnded));
     }
     return false;
   }
   bool retiring() const override {
     // A member that admits no more senders must still let Put say that the actor moves.
-    if (closed_) return ending_ == Ending::kActorMoves;
+    if (closed_) return ending() == Ending::kMoves;
     const auto actor = Receiver();
     return actor != nullptr && actor->retiring();
   }
@@ -81,7 +80,6 @@ class SubscriptionBox final : public ResidentBox, public CreationNumber {
   const std::optional<LeaseToken> actor_lease_;  // of an exclusive actor
   const std::shared_ptr<WaitingList> registered_;
   std::atomic<bool> closed_{false}, released_{false};
-  std::atomic<Ending> ending_{Ending::kOnPurpose};
 };
 
 // Those of one actor, on its strand.

@@ -65,9 +65,8 @@ Candidate::Candidate(const Entry& entry, std::string_view self)
       single_use(entry.attributes.contains(kSingleUseName)),
       follows_actor(entry.attributes.contains(kFollowsActor)),
       mailbox(MailboxOf(entry)),
-      pattern(PatternOf(entry).empty()
-                  ? nullptr
-                  : std::make_shared<PatternSubscription>(PatternOf(entry), entry.member)),
+      pattern(PatternOf(entry).empty() ? nullptr
+                                       : std::make_shared<PatternSubscription>(PatternOf(entry))),
       draining(Drains(entry, self)) {
   if (exclusive) return;
   const auto marker = entry.attributes.find(kSubscribedActor);
@@ -94,8 +93,11 @@ Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
   Candidate& candidate = *at->second.candidate;
   if (added && candidate.pattern != nullptr)
     by_pattern_[candidate.pattern->text].emplace(entry.name, entry.epoch);
-  candidate.member_stops = entry.attributes.contains(kMemberStops);
+  candidate.may_return =
+      entry.attributes.contains(kMayReturn) || entry.attributes.contains(kMemberStops);
+  candidate.unsubscribed = entry.attributes.contains(kUnsubscribed);
   const bool drains = Drains(entry, self_);
+  if (!candidate.may_return) candidate.drained = drains && !takes_draining_;
   if (candidate.draining.exchange(drains) != drains || added) Update(at);
   if (news && candidate.left) Join(candidate);
   return candidate;
@@ -119,6 +121,7 @@ void LoadBalancer::RemoveIf(absl::FunctionRef<bool(const Candidate&)> condition)
 LoadBalancer::Slots::iterator LoadBalancer::Erase(Slots::iterator at) {
   SetLevel(at, std::nullopt);
   RemovePattern(at->second.candidate);
+  removed_.push_back(at->second.candidate);
   const bool has_predecessor = at != all_.begin() && std::prev(at)->first.first == at->first.first;
   at = all_.erase(at);
   if (has_predecessor) SetLevel(std::prev(at), LevelOf(std::prev(at)));
@@ -131,11 +134,6 @@ void LoadBalancer::RemovePattern(const CandidatePtr& candidate) {
   std::set<Key>& keys = by_pattern_[candidate->pattern->text];
   keys.erase({candidate->target.name, candidate->target.epoch});
   if (keys.empty()) by_pattern_.erase(candidate->pattern->text);
-  // Go on expecting the subscriber of a failed member, because it may return at any time.
-  const auto& health = candidate->group_health;
-  if (health != nullptr && (*health == MemberHealth::kSuspect || *health == MemberHealth::kDown))
-    return;
-  if (candidate.use_count() > 1) departed_.push_back(candidate->pattern);
 }
 
 void LoadBalancer::Leave(Candidate& candidate) {
@@ -178,7 +176,7 @@ bool LoadBalancer::any_reachable() const {
 bool LoadBalancer::any_closed() const { return CountFrom(kOpen, /*with_left=*/true) < size(); }
 
 bool LoadBalancer::IsReplaced(Slots::const_iterator at) const {
-  if (!at->second.candidate->follows_actor) return false;
+  if (!at->second.candidate->follows_actor && !at->second.candidate->exclusive) return false;
   const auto next = std::next(at);
   return next != all_.end() && next->first.first == at->first.first;
 }

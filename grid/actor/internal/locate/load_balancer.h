@@ -44,6 +44,7 @@
 namespace grid::internal {
 
 class LetterBox;
+struct Departure;
 
 // What the membership says about the member of a target. kLeft: down after an orderly stop.
 enum class MemberHealth : uint8_t { kUp, kSuspect, kDown, kLeft };
@@ -68,7 +69,9 @@ struct Candidate : Destination {
   const uint64_t mailbox;    // identifies it within its member; an actor's subscriptions share it
   const std::shared_ptr<PatternSubscription> pattern;  // null: it is no subscription to a pattern
   std::atomic<bool> draining{false};
-  std::atomic<bool> member_stops{false};  // see kMemberStops
+  std::atomic<bool> may_return{false};  // it has kMayReturn or kMemberStops
+  std::atomic<bool> drained{false};     // it was draining before it had either
+  bool unsubscribed = false;            // see kUnsubscribed
   bool closed = false;
   bool disconnected = false;             // see LoadBalancer::Lost
   std::atomic<bool> left{false};         // not in the rotation
@@ -79,6 +82,7 @@ struct Candidate : Destination {
   std::shared_ptr<const std::atomic<MemberHealth>> group_health = {};
   // The mailbox of a target in this process, once it was found. Guarded by the owner's lock.
   std::weak_ptr<LetterBox> box = {};
+  std::shared_ptr<Departure> departure = {};  // see Departures
   // Set for a marker (kSubscribedActor), which gets no messages itself.
   std::unique_ptr<const Name> subscribed = {};
 };
@@ -150,11 +154,8 @@ class LoadBalancer {
   std::vector<CandidatePtr> Moving() const;
   // Adds the patterns that match `topic`, as Select and Moving would.
   void Match(std::string_view topic, PatternMatch& match) const;
-  // The patterns that were removed since the last call, while a publisher held them and their
-  // member had not failed.
-  std::vector<std::shared_ptr<PatternSubscription>> TakeDeparted() {
-    return std::exchange(departed_, {});
-  }
+  // The targets that were removed since the last call.
+  std::vector<CandidatePtr> TakeRemoved() { return std::exchange(removed_, {}); }
   size_t size() const { return all_.size(); }
   // Grows with each change.
   uint64_t version() const { return version_; }
@@ -182,7 +183,7 @@ class LoadBalancer {
     friend bool operator==(const Choice&, const Choice&) = default;
   };
 
-  // Whether it is an actor's own subscription, and the actor has subscribed again since.
+  // Whether it is an exclusive holder or an actor's own subscription, and its name has a later holder.
   bool IsReplaced(Slots::const_iterator at) const;
   Level LevelOf(Slots::const_iterator at) const;
   size_t CountFrom(Level lowest, bool with_left) const;
@@ -209,7 +210,7 @@ class LoadBalancer {
   std::array<std::array<uint32_t, 2>, kLatest + 1> counts_ = {};  // by level, and by `left`
   SortedCandidates moving_, markers_;
   std::map<std::string, std::set<Key>> by_pattern_;
-  std::vector<std::shared_ptr<PatternSubscription>> departed_;
+  std::vector<CandidatePtr> removed_;
   uint64_t version_ = 1;
   // The lists are built when they are needed, and then kept up to date.
   std::optional<Choice> built_;

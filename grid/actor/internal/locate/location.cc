@@ -44,7 +44,8 @@ struct Location::Details {
   Details(Selector of, LocationTable& table)
       : selector(std::move(of)), targets(selector, table.self(), table.NextSeed()) {}
 
-  const Selector selector;
+  Selector selector;
+  Attributes filter;  // see FilterLocally
   LoadBalancer targets;
   bool watchable = false;  // it is a selector, or a name that several may hold
   bool filled = false;     // the directory has answered
@@ -81,6 +82,8 @@ struct Location::Details {
   };
   bool tracks_missing = false;
   std::map<TargetKey, Missing> missing;
+  Departures departures;
+  std::map<Name, Departure> removed_markers;  // the latest, by their actor
   void OnLaterHolder(const TargetKey& key) {
     for (auto at = missing.lower_bound({key.first, 0}); at != missing.end() && at->first < key;
          ++at)
@@ -121,6 +124,42 @@ Location::Details& Location::details() {
   return *details_;
 }
 
+void Location::FilterLocally() {
+  std::lock_guard lock(mutex_);
+  const Selector filtered = details_->selector;
+  details_->filter = filtered.where();
+  details_->selector = filtered.under().has_value()
+                           ? Selector::Under(*filtered.under())
+                           : Selector::Of({filtered.names().begin(), filtered.names().end()});
+  details_->selector.Except({filtered.except().begin(), filtered.except().end()});
+}
+
+void Location::NoteDepartures() {
+  Details& d = *details_;
+  for (const CandidatePtr& gone : d.targets.TakeRemoved()) {
+    if (!d.tracks_missing) continue;
+    const bool up = gone->group_health == nullptr || *gone->group_health == MemberHealth::kUp;
+    Departure departure{
+        .epoch = gone->target.epoch, .at = table_->clock().Now(), .deliberate = gone->unsubscribed};
+    if (gone->subscribed != nullptr) d.removed_markers[*gone->subscribed] = departure;
+    departure.orderly = up && !gone->may_return && !gone->follows_actor;
+    d.departures.OnUnlisted(*gone, departure);
+  }
+}
+
+Departure Location::DepartureOf(const Candidate& candidate) {
+  std::lock_guard lock(mutex_);
+  if (candidate.target.epoch == 0) return details().removed_markers[candidate.target.name];
+  const bool gone =
+      candidate.departure != nullptr && candidate.departure->epoch >= candidate.target.epoch;
+  return gone ? *candidate.departure : Departure();
+}
+
+bool Location::HasDepartures() {
+  std::lock_guard lock(mutex_);
+  return details().departures.Prune();
+}
+
 bool Location::Update() {
   Details& d = *details_;
   GRID_INVARIANT(d.watcher.has_value() ==
@@ -137,8 +176,7 @@ bool Location::Update() {
       std::exchange(d.added, false) || gone || (d.reachable && !was_reachable);
   const bool changed =
       (targets_changed && !of_patterns_) || (d.has_all && !had_all) || (d.followed() && !current_);
-  for (const auto& pattern : d.targets.TakeDeparted())
-    table_->departed_patterns().Add(pattern, table_->clock().Now());
+  NoteDepartures();
 
   holder_ = nullptr;
   if (!d.watchable && d.reachable) holder_ = d.targets.Holders(*name_).back();
@@ -173,6 +211,12 @@ void Location::Put(const Entry& entry, bool news) {
   Details& d = *details_;
   // Skip patterns below the root path, because they take only publications that match them.
   if (!of_patterns_ && d.selector.under().has_value() && IsNameOfPattern(entry.name.text())) return;
+  if (!std::ranges::includes(entry.attributes, d.filter)) {
+    d.targets.Remove(entry.name, entry.epoch);
+    NoteDepartures();
+    d.added |= d.departures.OnDeselected(entry, table_->clock().Now());
+    return;
+  }
   const bool known = d.targets.Find(entry.name, entry.epoch) != nullptr;
   if (name_.has_value() && !known) {
     const bool exclusive = entry.holding == Holding::kExclusive;
@@ -188,8 +232,17 @@ void Location::Put(const Entry& entry, bool news) {
     table_->alarms().After(Duration(0), IfAlive(this, &Location::OnNameChanged, entry.name));
   if (!known && !d.missing.empty()) d.OnLaterHolder({entry.name, entry.epoch});
   Candidate& candidate = d.targets.Put(entry, news);
-  if (!known)
-    (d.watchable ? candidate.group_health : candidate.health) = table_->HealthOf(entry.member);
+  if (known) return;
+  (d.watchable ? candidate.group_health : candidate.health) = table_->HealthOf(entry.member);
+  if (!d.tracks_missing) return;
+  NoteDepartures();
+  Candidate* replaced = nullptr;
+  if (candidate.exclusive || candidate.follows_actor) {
+    for (const CandidatePtr& holder : d.targets.Holders(entry.name)) {
+      if (holder->target.epoch < entry.epoch) replaced = holder.get();
+    }
+  }
+  d.departures.OnListed(candidate, replaced);
 }
 
 // --- Lookups ---

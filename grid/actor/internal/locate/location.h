@@ -28,6 +28,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "grid/actor/internal/locate/departures.h"
 #include "grid/actor/internal/locate/load_balancer.h"
 #include "grid/actor/internal/locate/target_facts.h"
 #include "grid/actor/internal/rejections.h"
@@ -108,6 +109,8 @@ class Location : public std::enable_shared_from_this<Location> {
   // missing until the directory has said whether its name has a later holder.
   void TrackMissing();
   bool IsMissing(const Target& target);
+  // Needs TrackMissing. For an actor of Kind::subscriptions, it is that of the latest marker.
+  Departure DepartureOf(const Candidate& candidate);
   // For other senders to all targets, which keep no messages for a missing one. If there is one, the list
   // is incomplete until the next lookup.
   void InvalidateIfMissing();
@@ -132,6 +135,10 @@ class Location : public std::enable_shared_from_this<Location> {
   friend class MissingTargets;
   struct Details;
 
+  // For the table, before any use: the directory is asked for all names that the selector covers, so that
+  // a target which changes its attributes differs from one that has gone.
+  void FilterLocally();
+  bool HasDepartures();
   // For the table. `covered`: the answer is complete, and a feed reports all later changes.
   void OnResolved(const absl::StatusOr<Resolution>& resolution, bool covered = false);
   // True: OnChanged is due.
@@ -168,6 +175,7 @@ class Location : public std::enable_shared_from_this<Location> {
   void Take(const Resolution& resolution) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Take(const WatchEvent& event) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Put(const Entry& entry, bool news) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void NoteDepartures() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Must follow each change of the targets. True: OnChanged is due.
   bool Update() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 

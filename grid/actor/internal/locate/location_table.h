@@ -69,8 +69,8 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
 
   // Fails if `name` is not a valid name.
   absl::StatusOr<std::shared_ptr<Location>> Of(std::string_view name);
-  // `selector` has been checked.
-  std::shared_ptr<Location> Of(const Selector& selector);
+  // `selector` has been checked. See Location::FilterLocally.
+  std::shared_ptr<Location> Of(const Selector& selector, bool filter_locally = false);
   // Whether publications to `selector` also go to the patterns that match its path.
   static bool IsTopic(const Selector& selector);
   // On a hosted directory, the watch of the patterns starts once this node has used topics in both ways,
@@ -86,6 +86,8 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   void Forget(const Entry& entry);
   // Names whose members are suspect or down are looked up again before each use.
   void SetMembers(const MembershipView& view);
+  // `sweep` runs periodically on the control thread, while a topic holds a pattern that has gone.
+  void OnDepartedPatterns(std::function<void()> sweep);
 
   // Drops all Locations and their callbacks. Must be called, because they refer to the table.
   void Close();
@@ -103,7 +105,6 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   void LookUp(std::shared_ptr<Location> location, const Selector& selector);
   ChangeFeeds& feeds() { return feeds_; }
   MissingTargets& missing() { return *missing_; }
-  DepartedPatterns& departed_patterns() { return *departed_patterns_; }
   bool hosted() const { return hosted_; }  // see DirectoryBackend::IsHosted
   // Nothing: there are too many watches. A watch counts in ActorStats::watches.
   std::optional<Watcher> Watch(Location& location, const Selector& selector);
@@ -168,8 +169,6 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   ChangeFeeds feeds_{*this, options_.directory};
   const std::shared_ptr<MissingTargets> missing_ =
       std::make_shared<MissingTargets>(options_.directory, options_.alarms);
-  const std::shared_ptr<DepartedPatterns> departed_patterns_ =
-      std::make_shared<DepartedPatterns>(options_.alarms);
   const bool hosted_ = options_.directory->IsHosted();
   std::atomic<int> topic_uses_{0};
 
@@ -186,6 +185,7 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   std::deque<LocationPtr> unasked_ ABSL_GUARDED_BY(mutex_);  // names
   size_t batches_ ABSL_GUARDED_BY(mutex_) = 0;               // in flight
   std::map<std::string, std::shared_ptr<std::atomic<MemberHealth>>> health_ ABSL_GUARDED_BY(mutex_);
+  std::function<void()> sweep_patterns_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> disconnected_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -30,6 +30,7 @@ RecipientsContext::RecipientsContext(RecipientsContextOptions options)
     : io_(*options.io),
       clock_(options.clock != nullptr ? std::move(options.clock) : RealClock()),
       log_(std::move(options.log)),
+      calling_hook_(std::move(options.calling_hook)),
       limits_(options.limits),
       letters_(options.post->letters()),
       alarms_(std::make_shared<Alarms>(io_, clock_)),
@@ -100,14 +101,13 @@ std::vector<std::shared_ptr<StoppingPublisher>> RecipientsContext::Publishers() 
 
 std::shared_ptr<Outbox> RecipientsContext::Patterns() {
   std::call_once(sweep_set_, [this] {
-    locations_->departed_patterns().SetSweep(
-        IfAlive(this, &RecipientsContext::ForgetDepartedPatterns));
+    locations_->OnDepartedPatterns(IfAlive(this, &RecipientsContext::ForgetDepartedPatterns));
   });
   return std::static_pointer_cast<Outbox>(locations_->Patterns());
 }
 
 void RecipientsContext::ForgetDepartedPatterns() {
-  for (const auto& publisher : Publishers()) publisher->ForgetDepartedPatterns();
+  for (const auto& publisher : Publishers()) publisher->ForgetDeparted();
 }
 
 uint64_t RecipientsContext::NextNumber() {

@@ -43,7 +43,7 @@ inline constexpr int kBackgroundRequests = 32;
 // Null for any other resident, and once the release of its name has begun.
 std::shared_ptr<SubscriptionBox> SubscriptionOf(const Resident& resident);
 
-// An exclusive actor that had subscriptions when its member's stop ended it.
+// An exclusive actor that had subscriptions, or had received publications, when its member's stop ended it.
 struct RetiredSubscriber {
   // Whether the directory has released the names of the actor and of its subscriptions, except for
   // the kept ones.

@@ -15,13 +15,14 @@ namespace {
 class DrainMarks final : public std::enable_shared_from_this<DrainMarks> {
  public:
   DrainMarks(ResidentList residents, bool member_stops)
-      : residents_(WithoutSubscriptions(std::move(residents))), member_stops_(member_stops) {}
+      : residents_(WithoutSubscriptions(std::move(residents))),
+        reason_(member_stops ? kMemberStops : kMayReturn) {}
 
   void Begin() {
     // Mark single-use names at once: if one ends unmarked, publishers treat it as vanished.
     std::erase_if(residents_, [this](const std::shared_ptr<Resident>& resident) {
       const bool subscription = resident->entry().attributes.contains(kSingleUseName);
-      if (subscription) resident->MarkDraining(member_stops_);
+      if (subscription) resident->MarkDraining(reason_);
       return subscription;
     });
     for (int i = 0; i < kBackgroundRequests; ++i) MarkNext();
@@ -31,13 +32,13 @@ class DrainMarks final : public std::enable_shared_from_this<DrainMarks> {
   void MarkNext() {
     for (size_t i = next_++; i < residents_.size(); i = next_++) {
       if (residents_[i]->stopping() && residents_[i]->box() == nullptr) continue;
-      return residents_[i]->MarkDraining(member_stops_,
+      return residents_[i]->MarkDraining(reason_,
                                          [self = shared_from_this()] { self->MarkNext(); });
     }
   }
 
   ResidentList residents_;
-  const bool member_stops_;
+  const char* const reason_;
   std::atomic<size_t> next_{0};
 };
 

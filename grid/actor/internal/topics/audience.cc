@@ -9,7 +9,7 @@ namespace grid::internal {
 
 void Audience::Start() {
   const Selector& selector = to_->selector();
-  if (selector.where().empty()) to_->outbox().TrackMissing();
+  to_->outbox().TrackMissing();
   if (selector.under().has_value()) topic_ = selector.under()->text();
   if (LocationTable::IsTopic(selector)) patterns_ = to_->context().Patterns();
   awaits_patterns_ = patterns_ != nullptr;

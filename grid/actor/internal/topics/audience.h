@@ -35,11 +35,6 @@ class Audience {
   bool IsOutdated() const { return version_ != to_->outbox().version(); }
   bool grouped() const { return to_->routing().mode() == Routing::Mode::kOnePerNextSegment; }
   bool InGroup(const Candidate& target) const { return grouped() && target.pattern == nullptr; }
-  // Whether publications and stops wait for the return of this vanished subscriber, for its group's
-  // sake. They do not for an actor's own subscription, which may have ended on purpose.
-  bool GroupWaitsFor(const Candidate& target) const {
-    return InGroup(target) && !target.follows_actor;
-  }
   // The Outbox of a pattern is the node's list of all patterns.
   Outbox& OutboxOf(const Candidate& target) const {
     return target.pattern != nullptr && patterns_ != nullptr ? *patterns_ : to_->outbox();

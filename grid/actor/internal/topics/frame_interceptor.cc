@@ -95,14 +95,15 @@ void FrameInterceptor::OnAck(TopicAck& ack) {
   Outcomes outcomes;
   {
     std::lock_guard lock(mutex_);
-    for (const auto& [number, count] : ack.done) {
-      const auto found = slots_.find(number);
+    for (const SlotProgress& done : ack.done) {
+      const auto found = slots_.find(done.slot);
       if (found == slots_.end()) continue;
       Slot& slot = found->second;
-      slot.acknowledged += count;
+      const uint64_t first = std::exchange(slot.acknowledged, slot.acknowledged + done.count);
       for (; !slot.reports.empty() && slot.reports.front().first < slot.acknowledged;
            slot.reports.pop_front()) {
-        outcomes.emplace_back(std::move(slot.reports.front().second), absl::OkStatus());
+        auto& [position, report] = slot.reports.front();
+        outcomes.emplace_back(std::move(report), done.OutcomeOf(position - first));
       }
     }
     for (SlotFailure& failure : ack.failed) {

@@ -34,8 +34,8 @@ void TopicItem::Complete(RecipientsContext* context) {
   std::sort(exceptions.begin(), exceptions.end(),
             [](const auto& a, const auto& b) { return a.index < b.index; });
   auto exception = exceptions.begin();
-  for (size_t i = 0; i < audience->size(); ++i) {
-    if (exception == exceptions.end() || exception->index != i) {
+  for (size_t i = 0; i < audience->size() || exception != exceptions.end(); ++i) {
+    if (i < audience->size() && (exception == exceptions.end() || exception->index != i)) {
       report.reached.push_back((*audience)[i]->target);
       continue;
     }
@@ -91,7 +91,8 @@ void Publications::OnAddressed() {
   GRID_INVARIANT(!unaddressed_.empty() && unaddressed_.size() <= in_flight_);
   const TopicItemPtr& item = unaddressed_.front();
   if (item->queues > 0) item->self = item;
-  if (item->awaited == 0) Finish(item);
+  if (item->holding == 0) LeaveWindow(*item);
+  if (item->awaited == 0) finished_.push_back(item);
   if (item->absent > 0) OfferToPass(*item);
   unaddressed_.pop_front();
 }
@@ -126,6 +127,7 @@ QueuedItem Publications::Hold(QueuedItem pending) {
   ++queued_;
   ++pending.item->queues;
   pending.item->awaited += !pending.reported;
+  pending.item->holding += !pending.reported && !pending.passed;
   pending.item->absent += pending.absent;
   return pending;
 }
@@ -137,13 +139,14 @@ void Publications::MarkAbsent(const QueuedItem& pending) {
 
 void Publications::OfferToPass(TopicItem& item) {
   if (item.on_absent == nullptr || item.absent != item.awaited) return;
-  absl::Status failure = absl::UnavailableError("the member of a subscriber does not respond");
+  absl::Status failure =
+      absl::UnavailableError("a subscriber is away, or its member does not respond");
   Delivery worst = item.audience->size() > item.absent + item.exceptions.size()
                        ? Delivery::kExecuted
                        : Delivery::kMaybeExecuted;
   // The decision is for the whole batch, so another subscriber's error takes precedence.
   for (const TopicItem::Exception& exception : item.exceptions) {
-    if (exception.status.ok()) continue;
+    if (exception.status.ok() || exception.target == nullptr) continue;
     failure = exception.status;
     worst = std::max(worst, DeliveryOf(failure));
   }
@@ -155,10 +158,12 @@ void Publications::Report(const QueuedItem& pending, const CandidatePtr& target,
   GRID_INVARIANT(!pending.reported && pending.item->awaited > 0);
   if (target != nullptr) ++(status.ok() ? stats_.reached : stats_.failed);
   TopicItem& item = *pending.item;
-  if (!status.ok() || target != (*item.audience)[pending.index]) {
+  if (!status.ok() || pending.index == TopicItem::kUnlisted ||
+      target != (*item.audience)[pending.index]) {
     item.exceptions.push_back({pending.index, target, status});
   }
-  if (--item.awaited == 0) Finish(item.self);
+  Pass(pending);
+  if (--item.awaited == 0) finished_.push_back(item.self);
   if (pending.absent) --item.absent;
   if (item.absent > 0) OfferToPass(item);
 }
@@ -176,13 +181,13 @@ void Publications::Drop(TopicItem& item) {
 void Publications::Refuse(const TopicItemPtr& item, absl::Status why) {
   item->refused = std::move(why);
   ++stats_.not_published;
-  Finish(item);
+  LeaveWindow(*item);
+  finished_.push_back(item);
 }
 
-void Publications::Finish(const TopicItemPtr& item) {
+void Publications::LeaveWindow(const TopicItem& item) {
   --in_flight_;
-  Deduct(in_flight_bytes_, item->bytes);
-  finished_.push_back(item);
+  Deduct(in_flight_bytes_, item.bytes);
 }
 
 void Publications::Retire(Finished& completed) {

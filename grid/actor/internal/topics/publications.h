@@ -2,6 +2,8 @@
 // outcomes. It knows no subscriber's queue, and runs under the publisher's lock.
 //
 //   Add --> waiting --AdmitNext--> unaddressed --OnAddressed--> queued --Report--> finished
+//
+// A publication leaves the window once it waits only for subscribers that are away (Pass).
 #ifndef GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLICATIONS_H_
 #define GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLICATIONS_H_
 
@@ -23,9 +25,10 @@ namespace grid::internal {
 
 // One publication.
 struct TopicItem {
+  static constexpr uint32_t kUnlisted = UINT32_MAX;
   // A subscriber that was not simply reached.
   struct Exception {
-    size_t index;         // in `audience`
+    size_t index;         // in `audience`, or kUnlisted
     CandidatePtr target;  // that has taken its place; null: it has unsubscribed
     absl::Status status;
   };
@@ -51,20 +54,26 @@ struct TopicItem {
   size_t queues = 0;
   size_t awaited = 0;  // of these, the ones that it waits for before it completes
   std::shared_ptr<TopicItem> self;
+  uint32_t holding = 0;  // of `awaited`, the ones that keep it in the window
   uint32_t budgeted_attempt = 0;
+  // The epoch of the moving actor whose stop hook has published it, or 0; and whether that actor would
+  // receive it.
+  uint64_t hook = 0;
+  bool returns_to_hook = false;
 };
 using TopicItemPtr = std::shared_ptr<TopicItem>;
 
 // One publication in the queue of one subscriber.
 struct QueuedItem {
   TopicItem* item = nullptr;  // null: it was sent over the stream, and is no longer waited for
-  uint32_t index = 0;         // of the subscriber in the item's audience
+  uint32_t index = 0;         // as in TopicItem::Exception
   uint16_t failovers = 0;     // to another subscriber of its group
   bool maybe_executed = false;
   bool reported : 1 = false;  // its publication no longer waits for it
-  bool kept : 1 = false;      // for a subscriber that has vanished; a failure only counts as missed
+  bool passed : 1 = false;    // it does not count in TopicItem::holding
+  bool kept : 1 = false;      // for a subscriber that has vanished
   bool absent : 1 = false;    // it counts in TopicItem::absent
-  bool promised : 1 = false;  // reported as reached, or kept for a group: Stop reports its loss
+  bool promised : 1 = false;  // reported as reached: Stop reports its loss
   uint64_t call = 0;          // see EncodedMessage::call
 };
 
@@ -111,6 +120,9 @@ class Publications {
 
   // Counts a new entry for a queue, and returns it.
   QueuedItem Hold(QueuedItem pending);
+  void Pass(const QueuedItem& pending) {
+    if (!pending.passed && --pending.item->holding == 0) LeaveWindow(*pending.item);
+  }
   void MarkAbsent(const QueuedItem& pending);
   // Its publication stops waiting for it. `target` is null if the subscriber has unsubscribed.
   void Report(const QueuedItem& pending, const CandidatePtr& target, const absl::Status& status);
@@ -128,7 +140,7 @@ class Publications {
   bool waits_for_slow() const { return options_.slow == PublisherOptions::Slow::kWaitFor; }
   void OfferToPass(TopicItem& item);
   void Refuse(const TopicItemPtr& item, absl::Status why);
-  void Finish(const TopicItemPtr& item);
+  void LeaveWindow(const TopicItem& item);
 
   const PublisherOptions& options_;
   PublisherStats& stats_;

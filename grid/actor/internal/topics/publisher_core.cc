@@ -39,9 +39,7 @@ absl::Status CheckPublisher(const RecipientsCore* to, const PublisherOptions& op
 // at a time unless the program asks for another number.
 PublisherOptions ForRouting(PublisherOptions options, const RecipientsCore* to) {
   const bool groups = to != nullptr && to->routing().mode() == Routing::Mode::kOnePerNextSegment;
-  if (groups && options.max_under_way == PublisherOptions().max_under_way) {
-    options.max_under_way = 1;
-  }
+  if (options.max_under_way == 0) options.max_under_way = groups ? 1 : 512;
   return options;
 }
 
@@ -53,12 +51,13 @@ absl::Status AbsentError(const Target& target, bool queued) {
   const char* const fate = queued ? "the message is queued for it, and arrives if it returns"
                                   : "it misses the message, because its queue has reached "
                                     "PublisherOptions::max_behind or max_queue_bytes";
-  return WithDelivery(absl::UnavailableError(absl::StrCat("the member of ", target.ToString(),
-                                                          " does not respond; ", fate)),
+  return WithDelivery(absl::UnavailableError(absl::StrCat(
+                          target.ToString(), " is away, or its member does not respond; ", fate)),
                       queued ? Delivery::kMaybeExecuted : Delivery::kNotSent);
 }
 
-// Whether a stop should wait for a completed publication in its queue, up to the number `through`.
+// Whether a stop should wait for a publication in its queue that has left the window, up to the
+// number `through`.
 bool DelaysStop(TopicSubscriber& subscriber, uint64_t through, const RecipientsCore& to) {
   if (subscriber.queue.awaited() == 0 || (!subscriber.queue.HasKept() && subscriber.IsAbsent()))
     return false;
@@ -67,7 +66,10 @@ bool DelaysStop(TopicSubscriber& subscriber, uint64_t through, const RecipientsC
                         !subscriber.presence.disrupted();
   for (size_t i = 0; i < subscriber.queue.size(); ++i) {
     const QueuedItem& pending = subscriber.queue[i];
-    const bool due = pending.promised || (pending.reported && receives);
+    // A local subscriber may be stopping with this node, which must not wait for its successor.
+    const bool awaited = pending.passed && !pending.reported && !subscriber.target->here;
+    const bool due =
+        pending.promised || awaited || ((pending.reported || pending.passed) && receives);
     if (due && pending.item->sequence() <= through) return true;
   }
   return false;
@@ -88,6 +90,7 @@ bool QueuesAreConsistent(const auto& subscribers, size_t queued) {
 std::shared_ptr<PublisherCore> PublisherCore::Make(std::shared_ptr<RecipientsCore> to,
                                                    const PublisherOptions& options,
                                                    const absl::Status& refusal) {
+  if (to != nullptr) to = RecipientsCore::ForPublisher(std::move(to));
   std::shared_ptr<PublisherCore> core(new PublisherCore(std::move(to), options, refusal));
   if (core->to_ == nullptr) return core;
   core->carrier_ = core->context_->carrier();
@@ -189,6 +192,7 @@ void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_rep
   item->on_absent = std::move(on_absent);
   item->refused = Check(item->message);
   if (!item->refused.ok()) return item->Complete(context_);
+  item->hook = context_->CallingHook();
   Lock lock(mutex_);
   item->refused =
       carrier_ != nullptr ? publications_.Add(item, addressed_.size()) : SystemStoppedError();
@@ -305,24 +309,26 @@ bool PublisherCore::UpdateAudience() {
   addressed_.clear();
   if (changed) {
     for (const CandidatePtr& target : *audience_.targets()) FollowReregistration(target);
-    RemoveIdleSubscribers();
   }
   if (audience_.targets()->size() > context_->limits().max_targets) return true;
   for (const CandidatePtr& target : *audience_.targets())
     addressed_.push_back(SubscriberOf(target));
   // Another sender of this node may have found these closed before this publisher knew them.
   for (const CandidatePtr& target : moving) SubscriberOf(target);
-  if (changed) UpdateVanished();
+  if (!changed) return true;
+  UpdateVanished();
+  RemoveIdleSubscribers();
   return true;
 }
 
 void PublisherCore::UpdateVanished() {
   const Selector& selector = to_->selector();
   const size_t segments = selector.under().has_value() ? selector.under()->size() + 1 : 0;
-  std::set<std::string> served;  // groups that get a copy of each message
+  // The worker that gets each group's messages; null: one that is listed.
+  std::map<std::string_view, SubscriberPtr> workers;
   for (const SubscriberPtr& subscriber : addressed_) {
     if (audience_.InGroup(*subscriber->target))
-      served.emplace(GroupOf(subscriber->target->target.name, segments));
+      workers.emplace(GroupOf(subscriber->target->target.name, segments), nullptr);
     subscriber->presence.OnListed();
     ReleaseSuccessor(*subscriber);  // it is listed again, so both get their own copies
     if (!subscriber->queue.HasKept()) continue;
@@ -336,30 +342,27 @@ void PublisherCore::UpdateVanished() {
   for (const auto& [key, subscriber] : subscribers_) {
     if (addressed.contains(subscriber)) continue;
     if (subscriber->by_name != nullptr) subscriber->queue.SetKept(true);
-    // A subscriber may have left a selector with attributes by changing its own. So expect it only if its
-    // member has gone, and send nothing until the selector lists its name again.
-    const bool may_mismatch =
-        !selector.where().empty() && to_->outbox().Find(subscriber->target->target) == nullptr;
-    const bool expected =
-        subscriber->presence.expected() && !subscriber->presence.evicted() &&
-        (!may_mismatch || subscriber->LosesHost()) &&
-        !(subscriber->target->single_use && subscriber->target->draining) &&
-        vanished_.size() < context_->limits().max_targets &&
-        (!audience_.InGroup(*subscriber->target) || subscriber->by_name != nullptr ||
-         served.emplace(GroupOf(key.first, segments)).second);
+    const bool expected = subscriber->presence.expected() &&
+                          StandingOf(*subscriber) != Standing::kLeft &&
+                          vanished_.size() < context_->limits().max_targets;
+    const bool in_group = audience_.InGroup(*subscriber->target) && subscriber->by_name == nullptr;
     if (!expected) subscriber->presence.OnLeft();
-    if (!may_mismatch) {
-      subscriber->presence.OnMatchesAgain();
-    } else if (expected) {
-      subscriber->presence.OnParked();
-      subscriber->queue.SetKept(true);
-      if (subscriber->queue.HasKept()) WakeAt(Now());
+    if (expected && in_group) {
+      // The watch may already know a listed worker, but the next publication would then go to neither.
+      const auto [worker, added] = workers.try_emplace(GroupOf(key.first, segments), subscriber);
+      if (worker->second != nullptr && !IsAway(*worker->second) && IsAway(*subscriber))
+        worker->second = subscriber;
+      if (worker->second == subscriber) continue;
+      if (!IsAway(*subscriber) && DepartureOf(*subscriber).at <= Now())
+        subscriber->presence.OnLeft();
     }
-    // A group's expected subscriber stays until the audience has another one. The watch may already
-    // know that one, but the next publication would then go to neither.
-    if (expected ? !audience_.InGroup(*subscriber->target) : subscriber->queue.HasKept())
+    if ((expected && !audience_.InGroup(*subscriber->target)) ||
+        ((!expected || in_group) && subscriber->queue.HasKept()))
       HandOver(subscriber);
-    if (subscriber->presence.expected()) vanished_.push_back(subscriber);
+    if (subscriber->presence.expected() && !in_group) vanished_.push_back(subscriber);
+  }
+  for (auto& [group, worker] : workers) {
+    if (worker != nullptr) vanished_.push_back(std::move(worker));
   }
 }
 
@@ -370,64 +373,79 @@ void PublisherCore::Spread(TopicItem& item) {
   item.audience = audience_.targets();
   for (uint32_t i = 0; i < addressed_.size(); ++i) {
     const SubscriberPtr& subscriber = addressed_[i];
-    if (waits_for_slow_ && subscriber->IsAbsent()) [[unlikely]] {
-      SpreadToAbsent(item, i);
-    } else if (waits_for_slow_) {
-      Enqueue(subscriber, publications_.Hold({.item = &item, .index = i}));
-    } else if (absl::Status missed = ApplySlowRule(*subscriber, item); !missed.ok()) {
-      item.exceptions.push_back({i, subscriber->target, std::move(missed)});
+    if (!waits_for_slow_ || subscriber->IsAbsent()) [[unlikely]] {
+      SpreadTo(subscriber, item, i, subscriber->StandingAt(Now(), to_->policy()));
     } else {
-      Enqueue(subscriber,
-              publications_.Hold({.item = &item, .index = i, .reported = true, .promised = true}));
+      Enqueue(subscriber, publications_.Hold({.item = &item, .index = i}));
     }
   }
   for (const SubscriberPtr& subscriber : vanished_) {
-    if (subscriber->presence.expected() && subscriber->HasDeparted(to_->policy(), Now()))
-      subscriber->presence.OnLeft();
     if (!subscriber->presence.expected()) continue;
-    if (waits_for_slow_ && (subscriber->queue.IsFull(item, options_) ||
-                            !subscriber->FitsAcrossTopics(&item, options_, publications_))) {
-      ++stats_.missed;
-    } else if (waits_for_slow_ || ApplySlowRule(*subscriber, item).ok()) {
-      const bool promised = audience_.GroupWaitsFor(*subscriber->target);
-      Enqueue(subscriber,
-              publications_.Hold({.item = &item, .reported = true, .promised = promised}),
-              /*kept=*/true);
-    }
+    const Standing standing = StandingOf(*subscriber);
+    if (standing == Standing::kLeft) subscriber->presence.OnLeft();
+    if (standing != Standing::kLeft) SpreadTo(subscriber, item, TopicItem::kUnlisted, standing);
   }
   publications_.OnAddressed();
 }
 
-void PublisherCore::SpreadToAbsent(TopicItem& item, uint32_t index) {
-  const SubscriberPtr& absent = addressed_[index];
-  const SubscriberPtr other = StandIn(*absent, /*present=*/true);
-  if (other != nullptr || item.patient) {
-    return Enqueue(other != nullptr ? other : absent,
-                   publications_.Hold({.item = &item, .index = index, .absent = other == nullptr}));
+void PublisherCore::SpreadTo(const SubscriberPtr& subscriber, TopicItem& item, uint32_t index,
+                             Standing standing) {
+  const bool kept = index == TopicItem::kUnlisted, receives = standing != Standing::kExcused;
+  QueuedItem pending{.item = &item, .index = index};
+  absl::Status outcome;
+  bool fits = true;
+  if (!waits_for_slow_) {
+    outcome = ApplySlowRule(*subscriber, item);
+    fits = outcome.ok();
+    pending.reported = true;
+    pending.promised = receives;
+  } else if (const SubscriberPtr other = kept ? nullptr : StandIn(*subscriber, /*present=*/true)) {
+    return Enqueue(other, publications_.Hold(pending));
+  } else if (standing != Standing::kPresent) {
+    pending.passed = kept || standing == Standing::kAway;
+    pending.absent = item.patient && standing == Standing::kOverdue;
+    fits = (item.patient && receives) ||
+           (!subscriber->queue.IsFull(item, options_) &&
+            subscriber->FitsAcrossTopics(&item, options_, publications_));
+    pending.reported = !fits || (standing != Standing::kAway && !pending.absent);
+    stats_.missed += !fits;
+    stats_.failed += pending.reported && receives;
+    if (pending.reported) outcome = AbsentError(subscriber->target->target, /*queued=*/fits);
+    if (!pending.reported) WakeAt(Now() + kHealthCheck);
   }
-  const bool full = absent->queue.IsFull(item, options_) ||
-                    !absent->FitsAcrossTopics(&item, options_, publications_);
-  ++stats_.failed;
-  stats_.missed += full;
-  item.exceptions.push_back({index, absent->target, AbsentError(absent->target->target, !full)});
-  if (!full) Enqueue(absent, publications_.Hold({.item = &item, .index = index, .reported = true}));
+  if (pending.reported && (kept || !receives || !outcome.ok()))
+    item.exceptions.push_back({index, receives ? subscriber->target : nullptr, std::move(outcome)});
+  if (fits) Enqueue(subscriber, publications_.Hold(pending), kept);
 }
 
 void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
   SubscriberQueue& queue = subscriber->queue;
+  const Standing of_kept = subscriber->StandingAt(Now(), to_->policy(), DepartureOf(*subscriber)),
+                 of_others = subscriber->StandingAt(Now(), to_->policy());
   for (size_t i = 0; i < queue.size(); ++i) {
-    if (queue[i].item == nullptr || queue[i].reported) continue;
-    const bool unsent = i >= subscriber->queue.sent() && !queue[i].maybe_executed;
-    if (const SubscriberPtr other = unsent ? StandIn(*subscriber, /*present=*/true) : nullptr) {
+    Standing standing = queue[i].kept ? of_kept : of_others;
+    if (queue[i].item == nullptr || queue[i].reported || standing == Standing::kPresent) continue;
+    // Let a stop hook go on, because its actor returns only afterwards, and so may others that wait for it.
+    TopicItem& item = *queue[i].item;
+    if (item.hook != 0 && item.hook == subscriber->target->mailbox) {
+      item.returns_to_hook = true;
+      standing = Standing::kExcused;
+    }
+    if (item.returns_to_hook) standing = std::max(standing, Standing::kOverdue);
+    if (queue[i].kept || standing == Standing::kAway) publications_.Pass(queue.OnPassed(i));
+    const bool unsent = i >= queue.sent() && !queue[i].maybe_executed;
+    if (const SubscriberPtr other =
+            unsent && !queue[i].kept ? StandIn(*subscriber, /*present=*/true) : nullptr) {
       Enqueue(other, queue.Take(i));
       if (i-- == 0) BeginNext(*subscriber);
-    } else if (queue[i].item->patient) {
+    } else if (standing == Standing::kAway) {
+      continue;
+    } else if (standing != Standing::kOverdue) {
+      publications_.Report(queue.OnReported(i), nullptr, absl::OkStatus());
+    } else if (item.patient) {
       publications_.MarkAbsent(queue.OnAbsent(i));
     } else if (unsent && !subscriber->FitsAcrossTopics(nullptr, options_, publications_)) {
-      ++stats_.missed;
-      RecordOutcome(queue.Take(i), subscriber->target,
-                    AbsentError(subscriber->target->target, /*queued=*/false));
-      if (i-- == 0) BeginNext(*subscriber);
+      Miss(*subscriber, i--);
     } else {
       publications_.Report(queue.OnReported(i), subscriber->target,
                            AbsentError(subscriber->target->target, /*queued=*/true));
@@ -436,22 +454,27 @@ void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
   MarkReady(subscriber);
 }
 
+void PublisherCore::Miss(TopicSubscriber& subscriber, size_t index) {
+  QueuedItem pending = subscriber.queue.Take(index);
+  pending.kept = true;  // so that it counts as missed
+  const absl::Status why = AbsentError(subscriber.target->target, /*queued=*/false);
+  RecordOutcome(pending, subscriber.target,
+                pending.maybe_executed ? WithDelivery(why, Delivery::kMaybeExecuted) : why);
+  if (index == 0) BeginNext(subscriber);
+}
+
 void PublisherCore::PassAbsent(const std::weak_ptr<TopicItem>& which) {
   const TopicItemPtr item = which.lock();
   if (item == nullptr) return;
   Lock lock(mutex_);
   item->patient = false;
   for (const auto& [key, subscriber] : subscribers_) {
-    if (!subscriber->IsAbsent() || subscriber->queue.HasKept()) continue;
+    if (!subscriber->IsAbsent() && !subscriber->queue.HasKept()) continue;
     SubscriberQueue& queue = subscriber->queue;
-    for (size_t i = queue.size(); i-- > std::max<size_t>(subscriber->queue.sent(), 1);) {
-      const bool fits =
-          i <= options_.max_behind && subscriber->queue.bytes() <= options_.max_queue_bytes;
-      if (fits || queue[i].item != item.get() || queue[i].reported || queue[i].maybe_executed)
-        continue;
-      ++stats_.missed;
-      RecordOutcome(queue.Take(i), subscriber->target,
-                    AbsentError(subscriber->target->target, /*queued=*/false));
+    for (size_t i = queue.size(); i-- > std::max<size_t>(queue.sent(), 1);) {
+      const bool fits = i <= options_.max_behind && queue.bytes() <= options_.max_queue_bytes;
+      if (!fits && queue[i].item == item.get() && !queue[i].reported && !queue[i].maybe_executed)
+        Miss(*subscriber, i);
     }
     StopWaitingFor(subscriber);
   }
@@ -499,18 +522,19 @@ absl::Status PublisherCore::ApplySlowRule(TopicSubscriber& subscriber, const Top
 
 void PublisherCore::RecordOutcome(QueuedItem pending, const CandidatePtr& target,
                                   const absl::Status& status) {
+  if (!pending.reported) publications_.Report(pending, target, status);
   if (pending.kept && (target == nullptr || !status.ok())) {
     stats_.missed += !status.ok();
-    if (!pending.reported) {
-      pending.promised = target != nullptr && audience_.GroupWaitsFor(*target);
-      publications_.Report(pending, nullptr, absl::OkStatus());
-    }
-  } else if (!pending.reported) {
-    publications_.Report(pending, target, status);
-  } else if (waits_for_slow_) {
+  } else if (pending.reported && waits_for_slow_) {
     stats_.missed += target == nullptr || !status.ok();
-  } else if (target != nullptr) {
+  } else if (pending.reported && target != nullptr) {
     ++(status.ok() ? stats_.reached : stats_.failed);
+  }
+  if (pending.reported && !status.ok() && DeliveryOf(status) == Delivery::kExecuted) {
+    // Log the handler's error, because the publication has completed without it.
+    unlocked_.push_back([to = to_, type = std::string(pending.item->message.type), status] {
+      FailureLogger{to, type}.Log("a queued publication", status);
+    });
   }
   // A message has arrived if its handler has failed, or if the subscriber has none for its type.
   if (pending.promised && !status.ok() && DeliveryOf(status) != Delivery::kExecuted &&
@@ -555,9 +579,9 @@ void PublisherCore::OnAlarm() {
         "the deadline has passed before the directory could list all subscribers")));
   }
   if (unaddressed.empty()) audience_.StopListing();
-  // Waiting messages must notice that markers and holders come and go, even without a further publication.
+  // Waiting messages must notice that markers come and go, even without a further publication.
   const auto awaits_listing = [](const auto& entry) {
-    return entry.second->AwaitsListing() && entry.second->queue.awaited() > 0;
+    return entry.second->by_name != nullptr && entry.second->queue.awaited() > 0;
   };
   if (std::ranges::any_of(subscribers_, awaits_listing) && audience_.IsOutdated()) UpdateAudience();
   for (const auto& [key, subscriber] : subscribers_) CheckTimes(subscriber);
@@ -573,7 +597,7 @@ void PublisherCore::Close() {
     while (subscriber->queue.awaited() > 0) {
       const size_t first = subscriber->queue.FirstAwaited();
       // Count the message as missed, like those that the queue has dropped before.
-      if (IsAbandonedByStop(*subscriber)) subscriber->queue.Keep(first, /*keeps_promise=*/false);
+      if (IsAbandonedByStop(*subscriber)) subscriber->queue.BreakPromise(first);
       Abandon(subscriber, first, why);
     }
   }

@@ -17,6 +17,7 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLISHER_CORE_H_
 #define GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLISHER_CORE_H_
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -57,6 +58,8 @@ class PublisherCore final : public StoppingPublisher,
  private:
   using Lock = std::unique_lock<LightMutex>;
   using MemberPtr = std::shared_ptr<TopicMember>;
+  // How often a publisher that waits looks whether a member has become suspect.
+  static constexpr std::chrono::milliseconds kHealthCheck{250};
   class SingleSink;
   struct SingleRequest;
 
@@ -82,10 +85,13 @@ class PublisherCore final : public StoppingPublisher,
   absl::Status ApplySlowRule(TopicSubscriber& subscriber, const TopicItem& item);
   // Whether the node stops, and no longer waits for this queue because it overflows.
   bool IsAbandonedByStop(const TopicSubscriber& subscriber) const;
-  // Queues `item` for a subscriber that is absent, or for another one of its group.
-  void SpreadToAbsent(TopicItem& item, uint32_t index);
-  // Publications stop waiting for a subscriber that has become absent.
+  // Queues `item` for one subscriber, or for another one of its group. `index`: as in QueuedItem.
+  void SpreadTo(const SubscriberPtr& subscriber, TopicItem& item, uint32_t index,
+                Standing standing);
+  // Publications stop waiting for a subscriber that is absent or has vanished, as far as its standing allows.
   void StopWaitingFor(const SubscriberPtr& subscriber);
+  // Removes an unsent message from a queue that is too long.
+  void Miss(TopicSubscriber& subscriber, size_t index);
   // The outcome for one subscriber. `target` is null if the subscriber has unsubscribed.
   void RecordOutcome(QueuedItem pending, const CandidatePtr& target, const absl::Status& status);
   // These take the lock.
@@ -103,6 +109,11 @@ class PublisherCore final : public StoppingPublisher,
   // A subscriber that has registered again on its member keeps its queue, and so its order.
   void FollowReregistration(const CandidatePtr& target);
   void RemoveIdleSubscribers();
+  Departure DepartureOf(const TopicSubscriber& subscriber) const;
+  // Whether it is a receiver that is known to have gone without unsubscribing.
+  bool IsAway(const TopicSubscriber& subscriber);
+  // For the next publication to a subscriber that is not listed.
+  Standing StandingOf(const TopicSubscriber& subscriber);
   void Enqueue(const SubscriberPtr& subscriber, QueuedItem pending, bool kept = false);
   void BeginNext(TopicSubscriber& subscriber);
   // Ends the wait for one message of the queue, which fails with `why`.
@@ -111,6 +122,8 @@ class PublisherCore final : public StoppingPublisher,
   void OnFailure(const SubscriberPtr& failed, const absl::Status& failure);
   // Another subscriber of its group; with `present`, one that is not absent. Null: there is none.
   SubscriberPtr StandIn(const TopicSubscriber& subscriber, bool present);
+  // Another subscriber of its group that is expected back, or null.
+  SubscriberPtr ExpectedStandIn(const TopicSubscriber& subscriber);
   // `seen`: as for Outbox::WhenDue.
   void Wait(const SubscriberPtr& subscriber, NextStep step, const absl::Status& why,
             uint32_t seen = 0);
@@ -125,15 +138,12 @@ class PublisherCore final : public StoppingPublisher,
   void ReleaseSuccessor(TopicSubscriber& subscriber);
   // Hands over, keeps or drops the queue of a subscriber that has gone. Nothing is in flight to it.
   void Relocate(const SubscriberPtr& gone, const absl::Status& why);
-  // Publications stop waiting for their kept messages, unless the wait delays no other subscriber.
-  // False: they still wait.
-  bool PassKept(TopicSubscriber& subscriber);
   void CheckTimes(const SubscriberPtr& subscriber);
   // These take the lock. `why`: the failure that has caused the wait.
   void OnWaited(const SubscriberPtr& subscriber, uint64_t number, const absl::Status& why,
                 const absl::Status& waited);
   void OnRoom(const SubscriberPtr& subscriber, uint64_t number, Duration round_trip);
-  void ForgetDepartedPatterns() override;
+  void ForgetDeparted() override;
 
   // --- Requests and streams to the members (topic_sending.cc) ---
 

@@ -1,6 +1,7 @@
 #include "grid/actor/internal/topics/republish.h"
 
 #include <boost/asio/bind_cancellation_slot.hpp>
+#include <map>
 #include <mutex>
 #include <set>
 
@@ -24,9 +25,25 @@ void AddToReport(PublishReport& report, const Target& target, const absl::Status
   report.failed.push_back({.target = target, .status = status});
 }
 
-// Sends `message` again to these actors of Kind::subscriptions, and adds them to `report`.
-void RepublishByName(const RecipientsCore& to, const std::shared_ptr<const EncodedMessage>& message,
-                     const std::vector<Target>& actors, PublishReport report,
+// A failed subscriber, and the handle that reaches it or another worker of its group.
+using Retry = std::pair<Target, std::shared_ptr<RecipientsCore>>;
+
+// Null unless `failed` is a worker of a group below the path of `to`.
+std::shared_ptr<RecipientsCore> HandleOfGroup(const RecipientsCore& to, const Name& failed) {
+  const Selector& topic = to.selector();
+  if (to.routing().mode() != Routing::Mode::kOnePerNextSegment || !topic.under().has_value() ||
+      IsNameOfPattern(failed.text()) || failed.size() <= topic.under()->size())
+    return nullptr;
+  Selector group = Selector::Under(*Path::Parse(GroupOf(failed, topic.under()->size() + 1)));
+  group.Except({topic.except().begin(), topic.except().end()});
+  for (const auto& [key, value] : topic.where()) group.Where(key, value);
+  return RecipientsCore::Make(to.context().shared_from_this(), std::move(group),
+                              Routing::RoundRobin(), to.policy(), to.from());
+}
+
+// Sends `message` through each handle, and adds the outcomes to `report`.
+void RepublishSingly(const std::shared_ptr<const EncodedMessage>& message,
+                     const std::vector<Retry>& retries, PublishReport report,
                      const CountRepublished& count, Cancellation& cancellation,
                      PublishCompletion completion) {
   struct Result {
@@ -34,21 +51,23 @@ void RepublishByName(const RecipientsCore& to, const std::shared_ptr<const Encod
     PublishReport report;
     PublishCompletion done;
   };
-  const size_t all = report.meant() + actors.size();
+  const size_t all = report.meant() + retries.size();
   const std::shared_ptr<Result> result(new Result{{}, std::move(report), std::move(completion)});
-  for (const Target& actor : actors) {
-    auto sent = [count, actor, all, result](const absl::Status& status) {
+  for (const Retry& retry : retries) {
+    auto sent = [count, failed = retry.first, all, result](const RawResult& outcome) {
+      const bool other_worker = outcome.target != nullptr && !failed.member.empty();
       {
         const std::lock_guard lock(result->mutex);
-        AddToReport(result->report, actor, status, count);
+        AddToReport(result->report, other_worker ? *outcome.target : failed,
+                    outcome.answer.status(), count);
         if (result->report.meant() < all) return;
       }
       result->done(std::move(result->report));
     };
     StartCancellable(cancellation, [&](asio::cancellation_slot slot) {
-      if (cancellation.cancelled()) return sent(NotSent(cancellation.why()));
-      StartSend(HandleByName(to, actor.name), SamePublication(message),
-                SendCompletion(asio::bind_cancellation_slot(slot, std::move(sent))));
+      if (cancellation.cancelled()) return sent({.answer = NotSent(cancellation.why())});
+      StartCall(retry.second, SamePublication(message),
+                CallCompletion(asio::bind_cancellation_slot(slot, std::move(sent))));
     });
   }
 }
@@ -65,47 +84,56 @@ std::shared_ptr<RecipientsCore> HandleByName(const RecipientsCore& to, const Nam
 void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage&& message,
                        PublishReport report, const CountRepublished& count,
                        PublishCompletion completion) {
+  std::vector<Retry> retries;
+  std::multimap<Name, PublishReport::Failure> unanswered;
   std::vector<Name> names;
-  std::vector<Target> declared;
-  for (const PublishReport::Failure& failure : report.failed) {
-    if (failure.target.member.empty()) {
-      declared.push_back(failure.target);
+  const bool too_many = report.failed.size() > Selector::kMaxNames;
+  for (PublishReport::Failure& failure : std::exchange(report.failed, {})) {
+    const Name name = failure.target.name;
+    // The whole topic's list lacks the patterns.
+    if (failure.target.member.empty() || (too_many && IsNameOfPattern(name.text()))) {
+      retries.emplace_back(failure.target, HandleByName(*to, name));
     } else {
-      names.push_back(failure.target.name);
+      names.push_back(name);
+      unanswered.emplace(name, std::move(failure));
     }
   }
   auto those = RecipientsCore::Make(to->context().shared_from_this(), Selector::Of(names),
                                     Routing::All(), to->policy(), to->from());
-  if (!those->check().ok()) {
-    // Use the whole topic, because a selector takes fewer names. Its list lacks the patterns.
-    those = to;
-    for (const PublishReport::Failure& failure : report.failed) {
-      if (IsNameOfPattern(failure.target.name.text())) declared.push_back(failure.target);
-    }
-  }
-  report.failed.clear();
+  if (!those->check().ok()) those = to;  // a selector takes fewer names
   const auto cancellation = std::make_shared<Cancellation>();
   to->context().OnCancel(
       completion.cancellation_slot(), asio::cancellation_type::terminal,
       [cancellation] { cancellation->Cancel(absl::CancelledError("cancelled")); });
   const auto shared = std::make_shared<const EncodedMessage>(std::move(message));
-  auto gathered = [to, count, shared, declared, cancellation, report = std::move(report),
+  auto gathered = [to, count, shared, retries, unanswered = std::move(unanswered), cancellation,
+                   report = std::move(report),
                    completion = std::move(completion)](const RawResults& results) mutable {
     count(&PublisherStats::republished);
     if (!results.status.ok() && results.results.empty()) {
       count(&PublisherStats::not_published);
       return completion(results.status);
     }
-    // Subscribers that were reached stay in the report, and those that have gone are left out.
     const std::set<Target> had(report.reached.begin(), report.reached.end());
     for (const RawResult& one : results.results) {
-      if (!had.contains(*one.target)) AddToReport(report, *one.target, one.answer.status(), count);
+      if (had.contains(*one.target)) continue;
+      AddToReport(report, *one.target, one.answer.status(), count);
+      if (const auto at = unanswered.find(one.target->name); at != unanswered.end())
+        unanswered.erase(at);
     }
-    if (declared.empty()) return completion(std::move(report));
-    RepublishByName(*to, shared, declared, std::move(report), count, *cancellation,
+    for (const auto& [name, failure] : unanswered) {
+      if (auto group = HandleOfGroup(*to, name)) {
+        retries.emplace_back(failure.target, std::move(group));
+      } else {
+        const absl::Status gone = absl::NotFoundError(failure.target.ToString() + " has gone");
+        AddToReport(report, failure.target, WithDelivery(gone, DeliveryOf(failure.status)), count);
+      }
+    }
+    if (retries.empty()) return completion(std::move(report));
+    RepublishSingly(shared, retries, std::move(report), count, *cancellation,
                     std::move(completion));
   };
-  if (names.empty() && !declared.empty()) return gathered(RawResults());
+  if (names.empty()) return gathered(RawResults());
   StartCancellable(*cancellation, [&](asio::cancellation_slot slot) {
     StartGatherAll(those, SamePublication(shared),
                    ResultsCompletion(asio::bind_cancellation_slot(slot, std::move(gathered))));

@@ -16,9 +16,11 @@ class SubscriberPresence {
   bool overtaken() const { return overtaken_; }
   bool evicted() const { return evicted_; }
   bool reregistered() const { return reregistered_; }
-  bool parked() const { return parked_; }
+  bool inherits() const { return inherits_; }
+  bool unsubscribed() const { return unsubscribed_; }
 
-  void OnResponse() { stalled_ = ended_ = disrupted_ = false; }
+  void OnResponse() { stalled_ = ended_ = disrupted_ = inherits_ = false; }
+  void OnInherited() { inherits_ = true; }
   void OnStall() { stalled_ = true; }
   void OnRefusal() { ended_ = true; }
   void OnMemberLost() { disrupted_ = true; }
@@ -26,11 +28,10 @@ class SubscriberPresence {
   void OnLeft() { expected_ = false; }
   void OnEvicted() { evicted_ = true; }
   void OnFormerEpochRefused() { reregistered_ = false; }
-  void OnParked() { parked_ = disrupted_ = true; }
-  void OnMatchesAgain() { parked_ = false; }
+  void OnUnsubscribed() { unsubscribed_ = true; }
   void OnListed() {
     expected_ = true;
-    overtaken_ = parked_ = false;
+    overtaken_ = unsubscribed_ = false;
   }
   // It is listed again, and messages were kept for it.
   void OnReturned() {
@@ -51,8 +52,8 @@ class SubscriberPresence {
   bool overtaken_ = false;     // the hold has expired, so its messages are too old for a new holder
   bool evicted_ = false;       // it was too slow, and gets no more messages
   bool reregistered_ = false;  // messages in flight may still name its former epoch
-  bool parked_ =
-      false;  // it may have left the selector's attributes, so only a listed holder gets its queue
+  bool inherits_ = false;      // it has a former holder's messages, and has handled none yet
+  bool unsubscribed_ = false;  // its messages are kept only in case its name has a later holder
 };
 
 }  // namespace grid::internal

@@ -71,15 +71,19 @@ class SubscriberQueue {
   void SetKept(bool kept) {
     for (size_t i = 0; i < size(); ++i) items_[i].kept = kept && items_[i].item != nullptr;
   }
-  void Keep(size_t index, bool keeps_promise) {
+  void BreakPromise(size_t index) {
     items_[index].kept = true;
-    if (!keeps_promise) items_[index].promised = false;
+    items_[index].promised = false;
   }
-  // These two return the entry as it was, for Publications::Report and MarkAbsent.
-  QueuedItem OnReported(size_t index, bool promised = false) {
+  // These three return the entry as it was, for Publications::Report, Pass and MarkAbsent.
+  QueuedItem OnReported(size_t index) {
     const QueuedItem before = items_[index];
     items_[index].reported = true;
-    items_[index].promised = promised;
+    return before;
+  }
+  QueuedItem OnPassed(size_t index) {
+    const QueuedItem before = items_[index];
+    items_[index].passed = true;
     return before;
   }
   QueuedItem OnAbsent(size_t index) {

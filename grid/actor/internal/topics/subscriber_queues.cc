@@ -13,8 +13,6 @@
 namespace grid::internal {
 namespace {
 
-// How often a publisher that waits looks whether a member has become suspect.
-constexpr std::chrono::milliseconds kHealthCheck{250};
 // A subscriber whose next message takes so long is stalled.
 constexpr std::chrono::seconds kStalledAfter{1};
 // The new holder of a name is held back so long for the messages in flight to the former one. The
@@ -89,6 +87,31 @@ void PublisherCore::RemoveIdleSubscribers() {
   });
 }
 
+Departure PublisherCore::DepartureOf(const TopicSubscriber& subscriber) const {
+  return audience_.OutboxOf(*subscriber.target).DepartureOf(*subscriber.target);
+}
+
+bool PublisherCore::IsAway(const TopicSubscriber& subscriber) {
+  const Departure departure = DepartureOf(subscriber);
+  return !subscriber.target->single_use && StandingOf(subscriber) < Standing::kExcused &&
+         (subscriber.target->may_return || subscriber.presence.disrupted() ||
+          departure.at <= Now());
+}
+
+Standing PublisherCore::StandingOf(const TopicSubscriber& subscriber) {
+  const Candidate& target = *subscriber.target;
+  if (subscriber.presence.evicted() || (target.single_use && target.draining) ||
+      (target.drained && !to_->selector().where().empty()) ||
+      (target.pattern != nullptr &&
+       target.pattern->fate == PatternSubscription::Fate::kUnsubscribed))
+    return Standing::kLeft;
+  const Departure departure = DepartureOf(subscriber);
+  const Standing standing = subscriber.StandingAt(Now(), to_->policy(), departure);
+  // Go on sending after the deadline, because an actor with a shared name outlives its lease.
+  const bool expired = departure.at <= Now() - to_->policy().deadline;
+  return expired ? std::max(standing, Standing::kExcused) : standing;
+}
+
 void PublisherCore::Enqueue(const SubscriberPtr& subscriber, QueuedItem pending, bool kept) {
   pending.kept = kept;
   subscriber->used = true;
@@ -152,6 +175,7 @@ void PublisherCore::OnFailure(const SubscriberPtr& failed, const absl::Status& f
   }
   const bool away =
       IsSafeToRetry(failure) && (absl::IsUnavailable(failure) || absl::IsNotFound(failure));
+  if (DeliveryOf(failure) == Delivery::kExecuted) subscriber.presence.OnResponse();
   if (away && (!refused || IsVanished(failure))) subscriber.presence.OnMemberLost();
   if (away && subscriber.successor != nullptr) return Relocate(failed, failure);
   subscriber.queue.OnFailure();
@@ -205,6 +229,18 @@ SubscriberPtr PublisherCore::StandIn(const TopicSubscriber& subscriber, bool pre
     const SubscriberPtr& other = SubscriberOf(candidate);
     if (!present || !other->IsAbsent()) return other;
     tried.push_back(std::move(candidate));
+  }
+  return nullptr;
+}
+
+SubscriberPtr PublisherCore::ExpectedStandIn(const TopicSubscriber& subscriber) {
+  if (!audience_.InGroup(*subscriber.target) || !to_->selector().under().has_value())
+    return nullptr;
+  const size_t segments = to_->selector().under()->size() + 1;
+  const std::string_view group = GroupOf(subscriber.target->target.name, segments);
+  for (const auto& [key, other] : subscribers_) {
+    if (other->presence.expected() && GroupOf(key.first, segments) == group && IsAway(*other))
+      return other;
   }
   return nullptr;
 }
@@ -305,7 +341,8 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
   const bool to_group = next == nullptr;
   if (to_group) next = StandIn(subscriber, /*present=*/false);
   if (next == nullptr || next == gone) return false;
-  subscriber.presence.OnLeft();
+  if (!to_group) subscriber.presence.OnLeft();
+  if (!to_group && !subscriber.presence.unsubscribed()) next->presence.OnInherited();
   const bool may_hold = !to_group && !subscriber.presence.overtaken();
   if (subscriber.presence.ended() && !may_hold) {
     // Its member has rejected the last message, so those in flight count as rejected too.
@@ -364,69 +401,50 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
       successor = std::move(holder);
     }
   }
-  const SubscriberFate fate =
-      DecideFate(*subscriber.target, subscriber.presence, why, missing, successor != nullptr);
-  const bool unsubscribed = fate.kind == SubscriberFate::Kind::kUnsubscribed;
-  if (unsubscribed) subscriber.presence.OnLeft();
-  subscriber.NoteFateOfPattern(why, unsubscribed && successor == nullptr);
-  const bool had_kept = subscriber.queue.HasKept();
-  for (size_t i = 0; i < subscriber.queue.size();) {
-    const QueuedItem& pending = subscriber.queue[i];
-    const std::vector<CandidatePtr>& audience = *pending.item->audience;
+  // A new holder that fails to start is missing too, but its name is still expected.
+  const bool may_be_unstarted =
+      subscriber.presence.inherits() && IsNoSuchTarget(why) && successor == nullptr;
+  const bool left =
+      DepartureOf(subscriber).IsDeliberate(*subscriber.target) ||
+      (!may_be_unstarted && HasUnsubscribed(*subscriber.target, why, successor.get()));
+  if (left) subscriber.presence.OnUnsubscribed();
+  // Keep the queue until the directory has said whether a missing name has a later holder.
+  const bool dropped = left && !missing;
+  if (dropped) subscriber.presence.OnLeft();
+  subscriber.NoteFateOfPattern(why, dropped && successor == nullptr);
+  SubscriberQueue& queue = subscriber.queue;
+  const SubscriberPtr expected = left ? ExpectedStandIn(subscriber) : nullptr;
+  const bool had_kept = queue.HasKept();
+  queue.SetKept(true);
+  for (size_t i = 0; i < queue.size();) {
+    const std::vector<CandidatePtr>& audience = *queue[i].item->audience;
     const bool missed_by_successor =
-        successor != nullptr &&
-        std::find(audience.begin(), audience.end(), successor) == audience.end();
-    if (fate.kind == SubscriberFate::Kind::kInDoubt) {
-      subscriber.queue.Keep(i++, fate.keeps_promises);
-    } else if (pending.maybe_executed || missed_by_successor) {
-      Attempts retry;
-      retry.Failed(pending.maybe_executed ? Delivery::kMaybeExecuted : DeliveryOf(why));
-      RecordOutcome(subscriber.queue.Take(i), subscriber.target, retry.Error(why, &target));
-    } else if (unsubscribed) {
-      RecordOutcome(subscriber.queue.Take(i), nullptr, absl::OkStatus());
+        successor != nullptr && std::ranges::find(audience, successor) == audience.end();
+    if (!missing && (queue[i].maybe_executed || missed_by_successor)) {
+      const Delivery delivery =
+          queue[i].maybe_executed ? Delivery::kMaybeExecuted : DeliveryOf(why);
+      RecordOutcome(queue.Take(i), subscriber.target, subscriber.Error(why, delivery));
+    } else if (expected != nullptr && !queue[i].maybe_executed) {
+      Enqueue(expected, queue.Take(i), /*kept=*/true);
+    } else if (dropped) {
+      RecordOutcome(queue.Take(i), nullptr, absl::OkStatus());
     } else {
-      subscriber.queue.Keep(i, fate.keeps_promises);
-      if (i > options_.max_behind) {
-        RecordOutcome(subscriber.queue.Take(i), subscriber.target, why);
-      } else {
-        ++i;
-      }
+      ++i;
     }
   }
-  while (!subscriber.queue.empty() &&
-         !subscriber.FitsAcrossTopics(nullptr, options_, publications_))
-    RecordOutcome(subscriber.queue.Take(subscriber.queue.size() - 1), subscriber.target, why);
-  if (!had_kept || subscriber.queue.empty()) BeginNext(subscriber);
-  if (subscriber.queue.empty()) return;
-  PassKept(subscriber);
+  if (!had_kept || queue.empty()) BeginNext(subscriber);
+  StopWaitingFor(gone);
+  while (!queue.empty() && ((!missing && queue.size() > options_.max_behind + 1) ||
+                            !subscriber.FitsAcrossTopics(nullptr, options_, publications_)))
+    Miss(subscriber, queue.size() - 1);
+  if (queue.empty()) return;
   // Poll only a member that responds and has no final answer yet, such as one that drains.
-  const bool sleeps = fate.needs_successor || fate.needs_connection;
+  const bool needs_connection =
+      !IsNoSuchTarget(why) && !IsClosed(why) && (IsDisconnected(why) || absl::IsNotFound(why));
+  const bool sleeps = missing || needs_connection ||
+                      (subscriber.presence.ended() && subscriber.presence.disrupted());
   Wait(gone, {.kind = sleeps ? NextStep::kSleep : NextStep::kWait}, why, seen);
-  if (fate.needs_connection) context_->locations().WhenConnected(target.member);
-}
-
-bool PublisherCore::PassKept(TopicSubscriber& subscriber) {
-  // Wait for the lookup of a missing subscriber that has probably moved or registered again, so that the
-  // report lists it. A subscription has more probably ended.
-  const bool subscription = subscriber.target->single_use || subscriber.target->follows_actor;
-  if (audience_.OutboxOf(*subscriber.target).IsMissing(subscriber.target->target) &&
-      (!(subscription || subscriber.presence.stalled()) ||
-       !audience_.OutboxOf(*subscriber.target).HasAll()))
-    return false;
-  // A local subscriber may be stopping with this node, which must not wait for its successor.
-  const bool moves =
-      (subscriber.target->exclusive || audience_.GroupWaitsFor(*subscriber.target)) &&
-      !subscriber.target->here && Now() < subscriber.progress + to_->policy().hand_over;
-  if (moves && publications_.HasWindow(addressed_.size()) &&
-      (audience_.grouped() || !to_->outbox().facts().reachable))
-    return false;
-  for (size_t i = 0; i < subscriber.queue.size(); ++i) {
-    const QueuedItem& pending = subscriber.queue[i];
-    if (!pending.kept || pending.reported) continue;
-    const bool promised = audience_.GroupWaitsFor(*subscriber.target);
-    publications_.Report(subscriber.queue.OnReported(i, promised), nullptr, absl::OkStatus());
-  }
-  return true;
+  if (needs_connection) context_->locations().WhenConnected(target.member);
 }
 
 void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
@@ -451,21 +469,25 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
     HandOver(subscriber);
     ReleaseSuccessor(*subscriber);
   }
-  if (subscriber->queue.HasKept()) {
-    const bool sleeps = PassKept(*subscriber) && subscriber->presence.stalled() &&
-                        subscriber->successor == nullptr && !subscriber->AwaitsListing();
-    if (sleeps) return WakeAt(subscriber->deadline);
-  } else if (waits_for_slow_ && subscriber->IsAbsent()) {
-    StopWaitingFor(subscriber);
+  SubscriberQueue& queue = subscriber->queue;
+  if (queue.HasKept() || subscriber->IsAbsent()) StopWaitingFor(subscriber);
+  TimePoint next = Now() + kHealthCheck;
+  if (queue.HasKept() && subscriber->presence.stalled() && subscriber->successor == nullptr &&
+      subscriber->by_name == nullptr) {
+    // Sleep once its name has gone, because only time changes its standing then.
+    const TimePoint gone = DepartureOf(*subscriber).at;
+    const Duration hand_over = to_->policy().hand_over;
+    if (gone <= Now()) next = gone > Now() - hand_over ? gone + hand_over : TimePoint::max();
   }
-  WakeAt(std::min(subscriber->deadline, Now() + kHealthCheck));
+  WakeAt(std::min(subscriber->deadline, next));
 }
 
-void PublisherCore::ForgetDepartedPatterns() {
+void PublisherCore::ForgetDeparted() {
   Lock lock(mutex_);
   bool any = false;
   for (const auto& [key, subscriber] : subscribers_) {
-    if (!subscriber->HasDeparted(to_->policy(), Now())) continue;
+    if (subscriber->target->pattern == nullptr || StandingOf(*subscriber) != Standing::kLeft)
+      continue;
     subscriber->presence.OnLeft();
     any = true;
   }

@@ -21,6 +21,14 @@ namespace {
 // further pause until it has caught up.
 constexpr double kNearlyFull = 0.75, kHalfEmpty = 0.5;
 constexpr std::chrono::milliseconds kPauseStep{1}, kLongestPause{25};
+// For the handlers' errors in one acknowledgement.
+constexpr size_t kMaxErrorBytes = size_t{1} << 20;
+
+Bytes OutcomeBytes(const absl::Status& failure) {
+  Buffer outcome;
+  EncodeOutcome(failure, outcome);
+  return {outcome.view().begin(), outcome.view().end()};
+}
 
 }  // namespace
 
@@ -98,8 +106,16 @@ void TopicServer::Cursor::OnOutcome(uint64_t position, const absl::Status& outco
   Lock lock(mutex_);
   if (!busy_ || position != position_) return;
   busy_ = false;
-  outcome.ok() ? Pop(outcome) : Fail(outcome);
+  outcome.ok() || KeepError(outcome) ? Pop(outcome) : Fail(outcome);
   Advance(lock);
+}
+
+bool TopicServer::Cursor::KeepError(const absl::Status& failure) {
+  if (!session_->takes_errors || DeliveryOf(failure) != Delivery::kExecuted) return false;
+  Bytes outcome = OutcomeBytes(failure);
+  if ((session_->error_bytes += outcome.size()) > kMaxErrorBytes) return false;
+  errors_.emplace(done_, std::move(outcome));
+  return true;
 }
 
 std::optional<uint64_t> TopicServer::Cursor::Continue(uint64_t position, Letter& letter,
@@ -261,12 +277,10 @@ void TopicServer::Cursor::Announce(Lock& lock, TimePoint now) {
 bool TopicServer::Cursor::Acknowledge(TopicAck& ack) {
   std::lock_guard lock(mutex_);
   announced_ = false;
-  if (done_ > 0) ack.done.push_back({.slot = target_.slot, .number = std::exchange(done_, 0)});
+  if (done_ > 0)
+    ack.done.push_back({target_.slot, std::exchange(done_, 0), std::exchange(errors_, {})});
   if (failure_.ok()) return true;
-  Buffer outcome;
-  EncodeOutcome(std::exchange(failure_, absl::OkStatus()), outcome);
-  ack.failed.push_back(
-      {.slot = target_.slot, .outcome = Bytes(outcome.view().begin(), outcome.view().end())});
+  ack.failed.push_back({target_.slot, OutcomeBytes(std::exchange(failure_, absl::OkStatus()))});
   return false;
 }
 

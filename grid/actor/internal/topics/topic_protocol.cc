@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/send/actor_protocol.h"
 #include "serialization/codec.h"
 #include "serialization/internal/msgpack_cursor.h"
 
@@ -18,6 +19,12 @@ absl::Status BadFrame(absl::string_view what) {
 }
 
 }  // namespace
+
+absl::Status SlotProgress::OutcomeOf(uint64_t position) const {
+  const auto error = errors.find(position);
+  return error == errors.end() ? absl::OkStatus()
+                               : DecodeOutcome(BytesView(error->second)).status();
+}
 
 Buffer EncodeTopicHeader(const TopicHeader& header, size_t more) {
   Buffer frame = Buffer::Unpooled(64 + 3 * header.to.size() + more);

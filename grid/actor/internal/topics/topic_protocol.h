@@ -17,6 +17,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -44,8 +45,9 @@ struct TopicOpen {
   bool follows_actors = true;               // members of release 0.11.0 need it set
   bool for_all = false;                     // as in Sender
   std::string topic = {};                   // as in Sender
+  bool takes_errors = false;                // the publisher reads SlotProgress::errors
   MSGPACK_DEFINE_ARRAY(publisher, incarnation, acknowledge, timeout_ms, from, follows_actors,
-                       for_all, topic);
+                       for_all, topic, takes_errors);
 };
 
 struct SlotTarget {
@@ -57,6 +59,14 @@ struct SlotTarget {
 struct SlotNumber {
   uint64_t slot = 0, number = 0;
   MSGPACK_DEFINE_ARRAY(slot, number);
+};
+// How many further messages a slot has finished, and for which of them its handler has failed.
+struct SlotProgress {
+  uint64_t slot = 0, count = 0;
+  std::map<uint64_t, Bytes> errors = {};  // outcomes, by position among these messages, from 0
+  MSGPACK_DEFINE_ARRAY(slot, count, errors);
+
+  absl::Status OutcomeOf(uint64_t position) const;
 };
 struct SlotFailure {
   uint64_t slot = 0;
@@ -89,7 +99,7 @@ struct TopicHeader {
 };
 
 struct TopicAck {
-  std::vector<SlotNumber> done = {};  // how many further messages each slot has finished
+  std::vector<SlotProgress> done = {};
   // The next message of each of these has failed. The slot is gone, and its later messages were
   // not executed, so the publisher can retry without breaking the order.
   std::vector<SlotFailure> failed = {};

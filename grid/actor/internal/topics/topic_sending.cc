@@ -140,8 +140,8 @@ void PublisherCore::Send(const MemberPtr& member) {
     ready.reserve(member->ready.size());
     for (SubscriberPtr& one : member->ready) {
       one->ready = false;
-      const bool waits = one->ticket != nullptr || one->awaits_room() ||
-                         one->held_until.has_value() || one->presence.parked();
+      const bool waits =
+          one->ticket != nullptr || one->awaits_room() || one->held_until.has_value();
       if (waits || one->queue.sent() == one->queue.size()) continue;
       if (context_->room_queues().empty() || !QueueBehindOthers(one))
         ready.push_back(std::move(one));
@@ -318,7 +318,9 @@ void PublisherCore::Open(const MemberPtr& member) {
                    .timeout_ms = static_cast<uint32_t>(policy.deadline.count()),
                    .from = to_->from().has_value() ? to_->from()->text() : "",
                    .for_all = !audience_.grouped(),
-                   .topic = std::string(audience_.topic())},
+                   .topic = std::string(audience_.topic()),
+                   // A retry must come before later messages, so its error must end the slot.
+                   .takes_errors = !policy.retry_executed},
          open)
       .IgnoreError();
   // Pump keeps this object.
@@ -359,18 +361,21 @@ void PublisherCore::OnRead(const MemberPtr& member, const std::shared_ptr<Stream
 absl::Status PublisherCore::TakeAck(TopicMember& member, const TopicAck& ack) {
   if (member.stream.state() == TopicStream::State::kUnconfirmed) member.stream.OnConfirmed(Now());
   member.stream.OnAck(ack);
-  for (const auto& [slot, count] : ack.done) {
-    const auto found = member.slots.find(slot);
+  for (const SlotProgress& done : ack.done) {
+    const auto found = member.slots.find(done.slot);
     if (found == member.slots.end()) continue;
     TopicSubscriber& subscriber = *found->second;
-    if (count > subscriber.queue.sent())
+    if (done.count > subscriber.queue.sent())
       return absl::InvalidArgumentError("topic: invalid acknowledgement");
     const size_t awaited = subscriber.queue.awaited();
-    for (uint64_t i = 0; i < count; ++i) {
-      const QueuedItem done = subscriber.queue.Acknowledge();
-      if (done.item != nullptr) RecordOutcome(done, subscriber.target, absl::OkStatus());
+    for (uint64_t i = 0; i < done.count; ++i) {
+      const QueuedItem pending = subscriber.queue.Acknowledge();
+      if (pending.item == nullptr) continue;
+      absl::Status outcome = done.errors.empty() ? absl::OkStatus() : done.OutcomeOf(i);
+      if (!outcome.ok()) outcome = subscriber.Error(outcome, Delivery::kExecuted);
+      RecordOutcome(pending, subscriber.target, outcome);
     }
-    subscriber.queue.OnSuccess(count);
+    subscriber.queue.OnSuccess(done.count);
     subscriber.presence.OnResponse();
     audience_.OutboxOf(*subscriber.target).Answered(*subscriber.target);
     if (subscriber.queue.awaited() != awaited) BeginNext(subscriber);

@@ -195,6 +195,7 @@ void TopicServer::Session::Flush() {
     for (const auto& [slot, cursor] : cursors_) progressed_.push_back(cursor);
   }
   TopicAck ack{.takes_meta = true, .sends_receipts = true};
+  error_bytes.store(0, std::memory_order_relaxed);
   const std::vector<CursorPtr> progressed = std::exchange(progressed_, {});
   for (const CursorPtr& cursor : progressed) {
     if (!cursor->Acknowledge(ack)) cursors_.erase(cursor->target().slot);

@@ -68,6 +68,7 @@ class TopicServer::Session final : public CreationNumber,
           const InterceptorChain* interceptors)
       : server(std::move(owner)),
         acknowledge(static_cast<Acknowledgement>(open.acknowledge)),
+        takes_errors(open.takes_errors),
         timeout(open.timeout_ms),
         stream_(std::move(stream)),
         sender_(std::move(sender)),
@@ -93,7 +94,9 @@ class TopicServer::Session final : public CreationNumber,
 
   const std::shared_ptr<TopicServer> server;
   const Acknowledgement acknowledge;
+  const bool takes_errors;  // see TopicOpen
   const std::chrono::milliseconds timeout;
+  std::atomic<size_t> error_bytes{0};  // of the next acknowledgement
 
  private:
   using CursorPtr = std::shared_ptr<Cursor>;
@@ -178,6 +181,8 @@ class TopicServer::Cursor final : public std::enable_shared_from_this<Cursor> {
   bool MustPause(LetterBox& box, TimePoint now);
   void OnPaused();
   Letter NextLetter(TimePoint now);
+  // Notes a handler's error for the next acknowledgement. False: `failure` must end the slot.
+  bool KeepError(const absl::Status& failure);
   void Pop(const absl::Status& outcome);
   void Fail(const absl::Status& why);
   static void Discard(const Run& run);
@@ -205,6 +210,7 @@ class TopicServer::Cursor final : public std::enable_shared_from_this<Cursor> {
   std::optional<TimePoint> paused_since_;
   // What is not acknowledged yet.
   uint64_t done_ = 0;
+  std::map<uint64_t, Bytes> errors_;  // see SlotProgress
   absl::Status failure_;
   bool announced_ = false;  // to the Session
 };

@@ -29,22 +29,41 @@ bool PatternMoves(const Candidate& target) {
 
 }  // namespace
 
-SubscriberFate DecideFate(const Candidate& target, const SubscriberPresence& presence,
-                          const absl::Status& why, bool missing, bool succeeded) {
-  using Kind = SubscriberFate::Kind;
+bool HasUnsubscribed(const Candidate& target, const absl::Status& why, const Candidate* successor) {
   const bool refused = IsNoSuchTarget(why) || IsClosed(why);
   // A single-use name that has vanished may register again after a lost lease. If its member stops
   // instead, the name is marked as draining, but only for the publishers of other nodes.
-  const bool ended_for_good = (refused && (!IsVanished(why) || target.here)) || target.draining;
-  // A closed mailbox does not tell why it was closed, so its member is asked until it has gone.
-  const bool left = target.single_use ? ended_for_good
-                                      : (target.follows_actor && succeeded) ||
-                                            (IsNoSuchTarget(why) && !presence.disrupted());
-  const Kind unless_missing = left ? Kind::kUnsubscribed : Kind::kVanished;
-  return {.kind = missing ? Kind::kInDoubt : unless_missing,
-          .keeps_promises = !left && !target.follows_actor,
-          .needs_successor = missing || (presence.ended() && presence.disrupted()),
-          .needs_connection = !refused && (IsDisconnected(why) || absl::IsNotFound(why))};
+  if (target.single_use) return (refused && (!IsVanished(why) || target.here)) || target.draining;
+  if (successor != nullptr && (target.follows_actor || target.exclusive ||
+                               (successor->target.member == target.target.member &&
+                                successor->incarnation != target.incarnation)))
+    return true;
+  return refused && FateOf(why) == TargetFate::kEnded && !IsVanished(why) && !target.may_return;
+}
+
+Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy) const {
+  if (!IsAbsent()) return Standing::kPresent;
+  if (by_name != nullptr || *member->health != MemberHealth::kLeft) return Standing::kOverdue;
+  // The list lags behind a member's orderly stop, as when that member has led the directory.
+  if (target->single_use) return Standing::kExcused;
+  return progress + policy.hand_over <= now ? Standing::kOverdue : Standing::kAway;
+}
+
+Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy,
+                                     const Departure& departure) const {
+  if (departure.IsDeliberate(*target)) return Standing::kLeft;
+  if (target->drained || presence.unsubscribed()) return Standing::kExcused;
+  if (!presence.ended() && !presence.disrupted() && !presence.stalled() && by_name == nullptr)
+    return Standing::kPresent;
+  if (target->single_use && departure.at <= now) return Standing::kExcused;
+  const bool failed = by_name == nullptr && IsAbsent() && *member->health != MemberHealth::kLeft;
+  return failed || departure.at <= now - policy.hand_over ? Standing::kOverdue : Standing::kAway;
+}
+
+absl::Status TopicSubscriber::Error(const absl::Status& why, Delivery delivery) const {
+  Attempts failed;
+  failed.Failed(delivery);
+  return failed.Error(why, &target->target);
 }
 
 // A member that is down after the beginning of its stop has usually left, and the actor is about to
@@ -92,15 +111,6 @@ bool TopicSubscriber::FitsAcrossTopics(const TopicItem* item, const PublisherOpt
     publications.Drop(*queue.Take(oldest).item);
   }
   return true;
-}
-
-bool TopicSubscriber::HasDeparted(const CallPolicy& policy, TimePoint now) const {
-  const auto& pattern = target->pattern;
-  if (pattern == nullptr || PatternMoves(*target) || queue.awaited() > 0) return false;
-  const Duration expected_for =
-      std::max<Duration>(PatternSubscription::kExpectedFor, policy.deadline);
-  return pattern->fate == PatternSubscription::Fate::kUnsubscribed ||
-         pattern->unlisted_at.load() <= now - expected_for;
 }
 
 }  // namespace grid::internal

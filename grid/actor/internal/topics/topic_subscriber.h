@@ -27,20 +27,18 @@ struct SingleSend {
   size_t waiting = 0;        // subscribers
 };
 
-// What becomes of a subscriber that has gone, and whose queue no other subscriber takes.
-struct SubscriberFate {
-  // kInDoubt: the directory has yet to say whether its name has a later holder.
-  enum class Kind { kUnsubscribed, kVanished, kInDoubt };
-  friend bool operator==(const SubscriberFate&, const SubscriberFate&) = default;
-
-  Kind kind;
-  bool keeps_promises = false;    // see QueuedItem::promised
-  bool needs_successor = false;   // its member has no more to say
-  bool needs_connection = false;  // without either need, its member is polled
+// What a publication does about one subscriber.
+enum class Standing {
+  kPresent,  // it waits, in the window
+  kAway,     // its result waits
+  kOverdue,  // it fails, and the message stays queued
+  kExcused,  // the subscriber is no receiver any more, but the message is queued
+  kLeft,     // nothing is queued
 };
-// `why`: its last failure. `missing`: Location::IsMissing. `succeeded`: a later holder has had messages.
-SubscriberFate DecideFate(const Candidate& target, const SubscriberPresence& presence,
-                          const absl::Status& why, bool missing, bool succeeded);
+
+// Whether the rejection `why` says that `target` has unsubscribed. `successor`: a later holder of its
+// name that has had messages, or null.
+bool HasUnsubscribed(const Candidate& target, const absl::Status& why, const Candidate* successor);
 
 struct TopicSubscriber {
   bool awaits_room() const { return place != nullptr && !place->retried.has_value(); }
@@ -48,12 +46,11 @@ struct TopicSubscriber {
   // of the process before a restart.
   bool IsAbsent() const { return presence.stalled() && HasFailedHost(); }
   bool HasFailedHost() const;
-  // Whether its member stops or has failed, which explains why it is no longer listed.
-  bool LosesHost() const {
-    return presence.parked() || presence.disrupted() || target->member_stops || HasFailedHost();
-  }
-  // Whether only a change of the audience, and no response, can end the wait of its kept messages.
-  bool AwaitsListing() const { return by_name != nullptr || presence.parked(); }
+  // While it is listed, and for its kept messages.
+  Standing StandingAt(TimePoint now, const CallPolicy& policy) const;
+  Standing StandingAt(TimePoint now, const CallPolicy& policy, const Departure& departure) const;
+  // The error of one of its messages for the caller, with `delivery` as the worst class so far.
+  absl::Status Error(const absl::Status& why, Delivery delivery) const;
   // For an actor of Kind::subscriptions: notes from when on its member counts as failed.
   void CheckHost(TimePoint now);
 
@@ -63,8 +60,6 @@ struct TopicSubscriber {
   // subscriber that has crashed or ended share one max_queue_bytes.
   bool FitsAcrossTopics(const TopicItem* item, const PublisherOptions& options,
                         Publications& publications);
-  // Whether it is a pattern subscriber without messages, whose return is no longer expected.
-  bool HasDeparted(const CallPolicy& policy, TimePoint now) const;
 
   CandidatePtr target;
   TopicMember* member = nullptr;

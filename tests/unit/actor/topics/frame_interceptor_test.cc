@@ -9,6 +9,8 @@
 #include "handlers/interceptor.h"
 #include "handlers/internal/interceptor_chain.h"
 
+#include "grid/actor/internal/send/actor_protocol.h"
+
 namespace grid::internal {
 namespace {
 
@@ -23,16 +25,21 @@ TEST(FrameInterceptorTest, AnAcknowledgementMayCrossTheRemovalOfItsSlot) {
        std::make_shared<Caller>()},
       "r/t");
   TopicHeader header;
-  header.added = {{1, "r/topic/a"}, {2, "r/topic/b"}};
-  header.to = {1, 2};
+  header.added = {{1, "r/topic/a"}, {2, "r/topic/b"}, {3, "r/topic/c"}};
+  header.to = {1, 2, 3};
   Buffer frame = EncodeTopicHeader(header, 0);
   AppendTopicMessage({.sequence = 1, .content = AsBytes("t"), .type_bytes = 1}, frame);
   interceptor.OnFrame(std::move(frame));
   interceptor.OnFrame(EncodeTopicHeader({.removed = {1}}, 0));
 
-  TopicAck ack{.done = {{1, 1}, {2, 1}}, .failed = {{.slot = 1}}};
+  Buffer error;
+  EncodeOutcome(absl::DataLossError("no disk"), error);
+  TopicAck ack{
+      .done = {{1, 1}, {2, 1}, {3, 1, {{0, Bytes(error.view().begin(), error.view().end())}}}},
+      .failed = {{.slot = 1}}};
   interceptor.OnAck(ack);
-  EXPECT_EQ(outcomes, (std::vector{absl::StatusCode::kCancelled, absl::StatusCode::kOk}));
+  EXPECT_EQ(outcomes, (std::vector{absl::StatusCode::kCancelled, absl::StatusCode::kOk,
+                                   absl::StatusCode::kDataLoss}));
 }
 
 }  // namespace

@@ -68,9 +68,11 @@ class MissingSubscribersTest : public PublisherTest {
     held_.erase("former");
     Subscribe("later", "r/k/moves", attributes);
   }
-  void PublishWithoutWaiting(const Publisher& publisher, int64_t body) {
-    publisher.Send(kNote, body,
-                   [](const absl::Status& status) { EXPECT_EQ(status, absl::OkStatus()); });
+  void PublishWithoutWaiting(const Publisher& publisher, int64_t body,
+                             absl::StatusCode expected = absl::StatusCode::kOk) {
+    publisher.Send(kNote, body, [expected](const absl::Status& status) {
+      EXPECT_EQ(status.code(), expected) << status;
+    });
     RunFor(milliseconds(1));
   }
 
@@ -187,6 +189,9 @@ class FilteredPublisherTest : public MissingSubscribersTest {
     view.members.emplace_back().name = "former";
     view.members.back().state = MemberState::kDown;
     context_->locations().SetMembers(view);
+    post_->script = [this](const FakeCarrier::Sent& sent) {
+      return sent.target.member == "former" ? Unreachable() : Respond(sent);
+    };
   }
 };
 
@@ -196,10 +201,10 @@ TEST_F(FilteredPublisherTest, SubscriberOfAStoppingMemberGetsEachMessageOnce) {
   PublishWithoutWaiting(publisher, 1);
   Release();
   for (const int64_t body : {2, 3}) PublishWithoutWaiting(publisher, body);
-  RunFor(seconds(10));
+  RunFor(seconds(9));
   Subscribe("later", "r/k/moves", In("east"));
   RunFor(seconds(1));
-  EXPECT_THAT(SentTo("former"), ElementsAre(1));
+  EXPECT_THAT(SentTo("former"), ElementsAre(1, 2)) << "it has rejected the second";
   EXPECT_THAT(SentTo("later"), ElementsAre(2, 3));
   EXPECT_EQ(publisher.Stats().missed, 0u);
 }
@@ -215,7 +220,7 @@ TEST_F(FilteredPublisherTest, NextHolderGetsTheMessagesOfAFailedMembersSubscribe
   EXPECT_THAT(SentTo("later"), ElementsAre(1, 2));
 }
 
-TEST_F(FilteredPublisherTest, MessagesCountAsMissedIfTheNextHolderDoesNotMatch) {
+TEST_F(FilteredPublisherTest, NextHolderThatDoesNotMatchIsNoReceiver) {
   const Publisher publisher = BeginInEast();
   Mark("east", {kDraining, kMemberStops});
   Release();
@@ -225,7 +230,7 @@ TEST_F(FilteredPublisherTest, MessagesCountAsMissedIfTheNextHolderDoesNotMatch) 
   PublishWithoutWaiting(publisher, 2);
   RunFor(seconds(100));
   EXPECT_THAT(SentTo("later"), IsEmpty());
-  EXPECT_EQ(publisher.Stats().missed, 1u);
+  EXPECT_EQ(publisher.Stats().missed, 0u);
 }
 
 TEST_F(FilteredPublisherTest, NothingIsKeptForASubscriberThatChangesItsAttributes) {
@@ -237,7 +242,7 @@ TEST_F(FilteredPublisherTest, NothingIsKeptForASubscriberThatChangesItsAttribute
   Mark("east");
   PublishWithoutWaiting(publisher, 3);
   RunFor(seconds(100));
-  EXPECT_THAT(SentTo("former"), ElementsAre(1, 3));
+  EXPECT_THAT(SentTo("former"), ElementsAre(3));
   EXPECT_EQ(publisher.Stats().missed, 0u);
 }
 
@@ -300,7 +305,8 @@ TEST_F(MissingSubscribersTest, DepartedSubscriberIsForgottenWhenItsMemberDeniesA
   held_.erase("former");
   RunFor(seconds(1));
   for (const int64_t body : {1, 2, 3}) {
-    PublishWithoutWaiting(publisher, body);
+    PublishWithoutWaiting(publisher, body,
+                          body == 1 ? absl::StatusCode::kPermissionDenied : absl::StatusCode::kOk);
     RunFor(seconds(1));
   }
   EXPECT_THAT(SentTo("former"), ElementsAre(1));

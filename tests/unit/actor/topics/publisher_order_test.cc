@@ -265,6 +265,7 @@ class MovingSubscriberTest : public PublisherTest {
     ASSERT_EQ(post_->open(), 1u);
   }
   void TearDown() override {
+    EXPECT_EQ(failed_, publisher_->Stats().missed);
     publisher_.reset();
     held_.reset();
     PublisherTest::TearDown();
@@ -272,7 +273,7 @@ class MovingSubscriberTest : public PublisherTest {
 
   void PublishOne() {
     RunFor(milliseconds(10));
-    publisher_->Send(kNote, 1, [](const absl::Status& sent) { EXPECT_EQ(sent, absl::OkStatus()); });
+    publisher_->Send(kNote, 1, [this](const absl::Status& sent) { failed_ += !sent.ok(); });
     RunFor(milliseconds(10));
   }
   void MoveTo(const std::string& member) {
@@ -292,6 +293,7 @@ class MovingSubscriberTest : public PublisherTest {
   std::optional<Publisher> publisher_;
   std::string holder_;
   Sequences received_;  // by the new holders
+  uint64_t failed_ = 0;
 };
 
 TEST_F(MovingSubscriberTest, RejectedMessageReachesTheNewHolderBeforeLaterOnes) {
@@ -321,7 +323,7 @@ TEST_F(MovingSubscriberTest, RejectedMessageFollowsSeveralMoves) {
   EXPECT_EQ(publisher_->Stats().missed, 0u);
 }
 
-TEST_F(MovingSubscriberTest, SilentMemberDelaysTheNewHolderOnlyBrieflyAndTheLossIsCounted) {
+TEST_F(MovingSubscriberTest, SilentMemberDelaysTheNewHolderOnlyBrieflyAndTheLossIsReported) {
   MoveTo("m1");
   PublishOne();
   RunFor(milliseconds(3'250));

@@ -108,10 +108,10 @@ TEST(SubscriberQueue, EventsMarkOnlyTheirEntries) {
   queue.Rewind();
   EXPECT_TRUE(queue[0].maybe_executed && queue[1].maybe_executed && !queue[2].maybe_executed);
   EXPECT_FALSE(queue.OnAbsent(1).absent);
-  EXPECT_FALSE(queue.OnReported(1, /*promised=*/true).reported);
-  queue.Keep(1, /*keeps_promise=*/true);
-  EXPECT_TRUE(queue[1].absent && queue[1].reported && queue[1].kept && queue[1].promised);
-  queue.Keep(1, /*keeps_promise=*/false);
+  EXPECT_FALSE(queue.OnPassed(1).passed);
+  EXPECT_FALSE(queue.OnReported(1).reported);
+  queue.BreakPromise(1);
+  EXPECT_TRUE(queue[1].absent && queue[1].passed && queue[1].reported && queue[1].kept);
   EXPECT_FALSE(queue[1].promised || queue.HasKept());
   EXPECT_EQ(queue.FailOver().failovers, 1);
   EXPECT_TRUE(queue.HasKept() && queue.IsConsistent());
@@ -147,46 +147,48 @@ TEST(SubscriberPresence, NewRegistrationExcusesOneRefusalAndEvictionLasts) {
   EXPECT_TRUE(presence.evicted());
 }
 
-TEST(SubscriberFate, FollowsFromTheLastFailureAndTheKindOfSubscriber) {
-  using enum SubscriberFate::Kind;
-  const absl::Status gone = NoSuchTargetError("r/k/0", 1, 0), closed = ClosedError("r/k/0"),
-                     vanished = AsVanished(gone),
+TEST(HasUnsubscribed, FollowsFromTheRejectionAndTheKindOfSubscriber) {
+  const absl::Status gone = WithFate(NoSuchTargetError("r/k/0", 1, 0), TargetFate::kEnded),
+                     closed = ClosedError("r/k/0"), vanished = AsVanished(gone),
                      cut = DisconnectedError("lost", Delivery::kNotSent);
   const Attributes once = {{kSingleUseName, "true"}}, own = {{kFollowsActor, "1"}},
                    drains = {{kSingleUseName, "true"}, {kDraining, "true"}};
   struct Row {
     absl::Status why;
     Attributes attributes = {};
-    bool here = false, disrupted = false, missing = false, succeeded = false;
-    SubscriberFate fate;
+    bool here = false;
+    const char* successor = nullptr;  // its member
+    bool unsubscribed;
   };
-  // A fate has: kind, keeps_promises, needs_successor, needs_connection.
   const std::vector<Row> rows = {
-      {.why = gone, .fate = {kUnsubscribed}},
-      {.why = gone, .missing = true, .fate = {kInDoubt, false, true}},
-      {.why = gone, .disrupted = true, .fate = {kVanished, true, true}},
-      {.why = gone, .disrupted = true, .missing = true, .fate = {kInDoubt, true, true}},
-      {.why = closed, .fate = {kVanished, true}},
-      {.why = closed, .succeeded = true, .fate = {kVanished, true}},
-      {.why = cut, .disrupted = true, .fate = {kVanished, true, false, true}},
-      {.why = closed, .attributes = own, .fate = {kVanished}},
-      {.why = closed, .attributes = own, .succeeded = true, .fate = {kUnsubscribed}},
-      {.why = closed, .attributes = once, .fate = {kUnsubscribed}},
-      {.why = vanished, .attributes = once, .disrupted = true, .fate = {kVanished, true, true}},
-      {.why = vanished, .attributes = once, .here = true, .fate = {kUnsubscribed}},
-      {.why = vanished, .attributes = drains, .fate = {kUnsubscribed}},
-      {.why = cut, .attributes = once, .fate = {kVanished, true, false, true}},
+      {.why = gone, .unsubscribed = true},
+      {.why = WithFate(gone, TargetFate::kRegisteredAgain), .unsubscribed = false},
+      {.why = vanished, .unsubscribed = false},
+      {.why = closed, .unsubscribed = false},
+      {.why = WithFate(closed, TargetFate::kEnded), .unsubscribed = true},
+      {.why = closed, .successor = "third", .unsubscribed = false},
+      {.why = vanished, .successor = "other", .unsubscribed = true},
+      {.why = cut, .unsubscribed = false},
+      {.why = closed, .attributes = own, .unsubscribed = false},
+      {.why = closed, .attributes = own, .successor = "third", .unsubscribed = true},
+      {.why = closed, .attributes = once, .unsubscribed = true},
+      {.why = vanished, .attributes = once, .unsubscribed = false},
+      {.why = vanished, .attributes = once, .here = true, .unsubscribed = true},
+      {.why = vanished, .attributes = drains, .unsubscribed = true},
+      {.why = cut, .attributes = once, .unsubscribed = false},
   };
   for (const Row& row : rows) {
-    const Candidate target({.name = N("r/k/0"),
-                            .epoch = 1,
-                            .member = row.here ? "self" : "other",
-                            .attributes = row.attributes},
-                           "self");
-    SubscriberPresence presence;
-    if (row.why != cut) presence.OnRefusal();
-    if (row.disrupted) presence.OnMemberLost();
-    EXPECT_TRUE(DecideFate(target, presence, row.why, row.missing, row.succeeded) == row.fate)
+    Entry entry{.name = N("r/k/0"),
+                .holding = Holding::kShared,
+                .epoch = 1,
+                .member = row.here ? "self" : "other",
+                .attributes = row.attributes};
+    const Candidate target(entry, "self");
+    entry.epoch = entry.incarnation = 2;
+    entry.member = row.successor != nullptr ? row.successor : "";
+    const Candidate successor(entry, "self");
+    EXPECT_EQ(HasUnsubscribed(target, row.why, row.successor != nullptr ? &successor : nullptr),
+              row.unsubscribed)
         << "row " << &row - rows.data();
   }
 }

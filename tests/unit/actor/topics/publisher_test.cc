@@ -85,7 +85,8 @@ TEST_F(PublisherTest, Republish_GoesToThoseThatHaveFailed_UnderTheSameNumber) {
   EXPECT_EQ(post_->Names(), (std::vector<std::string>{"r/k/1"}));
   EXPECT_EQ(post_->sent[0].publication->sequence, 1u);
   EXPECT_EQ(Names(report->reached), (std::vector<std::string>{"r/k/0", "r/k/1"}));
-  EXPECT_TRUE(report->failed.empty());
+  ASSERT_EQ(report->failed.size(), 1u);
+  EXPECT_EQ(report->failed[0].status.code(), absl::StatusCode::kNotFound);
   EXPECT_EQ(publisher.Stats().republished, 1u);
   // Who was made anew does not know what its number stands for.
   EXPECT_EQ(Republish(ToTopic(), *report).status().code(), absl::StatusCode::kInvalidArgument);
@@ -115,7 +116,6 @@ TEST_F(PublisherTest, WhatDoesNotFitIsRefused) {
   const auto invalid = absl::StatusCode::kInvalidArgument;
   EXPECT_EQ(refused(Publisher(To(Under("r/k"), Routing::Random()))), invalid);
   EXPECT_EQ(refused(Publisher(To(Under("r/k"), Routing::First(1)))), invalid);
-  EXPECT_EQ(refused(ToTopic("attempts=1", {.max_under_way = 0})), invalid);
   EXPECT_EQ(refused(ToTopic("attempts=1", {.max_under_way = 1001})), invalid);
   EXPECT_EQ(refused(ToTopic("attempts=1", {.max_queue = 1'000'001})), invalid);
   EXPECT_EQ(refused(ToTopic("attempts=1", {.max_queue_bytes = 0})), invalid);

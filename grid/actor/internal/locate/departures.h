@@ -1,0 +1,77 @@
+// Departure: when and why a target has left a Location's list, as far as this node has seen.
+// Departures: the records of one Location. Each lasts while a publisher holds a former holder of its name.
+//
+// Guarded by the Location's lock.
+#ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_DEPARTURES_H_
+#define GRID_GRID_ACTOR_INTERNAL_LOCATE_DEPARTURES_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+
+#include "grid/actor/internal/locate/load_balancer.h"
+#include "grid/base/clock.h"
+
+namespace grid::internal {
+
+struct Departure {
+  // Whether `known` has left on purpose. Otherwise only its member can say so.
+  bool IsDeliberate(const Candidate& known) const {
+    return deliberate || (orderly && epoch > known.target.epoch);
+  }
+
+  uint64_t epoch = 0;  // of the latest holder of the name that has gone
+  TimePoint at = TimePoint::max();
+  bool deliberate =
+      false;  // it was marked kUnsubscribed, or runs on without the selector's attributes
+  // Its member was up and not stopping. A later holder that has had no publication gets no mark.
+  bool orderly = false;
+};
+
+class Departures {
+ public:
+  // `holder` continues the record of the name's former holder, which may be the listed `replaced`.
+  void OnListed(Candidate& holder, Candidate* replaced) {
+    if (replaced != nullptr) {
+      holder.departure = RecordOf(*replaced);
+    } else if (const auto vacant = vacant_.extract(holder.target.name)) {
+      holder.departure = vacant.mapped().lock();
+    }
+    if (holder.departure != nullptr && holder.departure->epoch == holder.target.epoch)
+      *holder.departure = {};
+  }
+  void OnUnlisted(Candidate& holder, const Departure& departure) {
+    const std::shared_ptr<Departure>& record = RecordOf(holder);
+    if (record->epoch <= departure.epoch) *record = departure;
+    vacant_[holder.target.name] = record;
+    if (vacant_.size() > 2 * size_after_pruning_) Prune();
+  }
+  // `entry` lacks the selector's attributes. Returns whether a publisher may wait for its name.
+  bool OnDeselected(const Entry& entry, TimePoint now) {
+    const auto vacant = vacant_.find(entry.name);
+    const auto record = vacant != vacant_.end() ? vacant->second.lock() : nullptr;
+    if (record == nullptr || record->epoch > entry.epoch) return false;
+    *record = {.epoch = entry.epoch, .at = now, .deliberate = true};
+    return true;
+  }
+  // Returns whether any record is still in use.
+  bool Prune() {
+    std::erase_if(vacant_, [](const auto& entry) { return entry.second.expired(); });
+    size_after_pruning_ = vacant_.size();
+    return !vacant_.empty();
+  }
+
+ private:
+  static const std::shared_ptr<Departure>& RecordOf(Candidate& holder) {
+    if (holder.departure == nullptr) holder.departure = std::make_shared<Departure>();
+    return holder.departure;
+  }
+
+  std::map<Name, std::weak_ptr<Departure>> vacant_;
+  size_t size_after_pruning_ = 0;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_ACTOR_INTERNAL_LOCATE_DEPARTURES_H_

@@ -1,0 +1,397 @@
+// Programs drawn from a seed, in which each publication is either handled or reported. The test uses
+// only public names, so it also builds with an installed release.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <stdexcept>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/publisher.h"
+#include "grid/actor/subscriber.h"
+#include "grid/sleep.h"
+#include "grid/testing/simulation.h"
+#include "tests/sanitized.h"
+#include "tests/scenario/run_seeds.h"
+
+namespace grid::conservation {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+
+constexpr MessageType<int> kNumber{"conservation.number"}, kWake{"conservation.wake"};
+constexpr int kMembers = 3, kClient = kMembers;
+// The default deadline, less the drift of the clocks and the time to notice a return.
+constexpr seconds kSurelyExpected{50};
+
+enum class Form {
+  kFunction,  // as of Node::Subscribe
+  kNamed,     // the program starts it under a shared name, and again after its end
+  kVirtual,   // a kind revives and rebalances it
+  kSupervised,
+};
+enum class Flaw { kNone, kError, kException };
+
+struct Subscriber {
+  std::string name, topic;
+  Form form;
+  std::string party;        // its name, or that of its group
+  std::string filter = {};  // for ActorContext::Subscribe; empty: its name is below the topic
+  int node = 0;             // of a function or a named one
+  Flaw flaw = Flaw::kNone;
+  milliseconds load{0}, work{0};
+
+  std::optional<ActorHandle> handle = {};
+  uint64_t process = 0;  // in which the program has started it; 0: none, or it has ended
+  std::map<int, int> instances = {};                       // that run, by node
+  std::vector<std::pair<TimePoint, TimePoint>> gaps = {};  // without any
+  TimePoint excused = TimePoint::max();                    // from then on it is no receiver
+};
+
+struct Sender {
+  std::string topic;
+  int node;
+  bool groups = false, filtered = false;
+  size_t window = PublisherOptions().max_under_way;
+  std::optional<Publisher> publisher = {};
+};
+
+struct Message {
+  struct Run {
+    const Subscriber* by;
+    TimePoint at;
+    bool ok;
+  };
+  const Sender* sender;
+  uint64_t process;
+  bool bad;
+  TimePoint began, ended = TimePoint::max();
+  absl::Status result = {};
+  std::vector<Run> runs = {};
+};
+
+class Program {
+ public:
+  ~Program() {
+    for (Sender& sender : senders_) sender.publisher.reset();
+    over_ = true;
+  }
+  explicit Program(uint64_t seed) : random_(~seed), orderly_(random_.OneIn(4)) {
+    DrawSubscribers();
+    const auto any_node = [&] { return random_.OneIn(2) ? kClient : Member(); };
+    senders_ = {{.topic = "news", .node = any_node()},
+                {.topic = "news", .node = any_node(), .filtered = true},
+                {.topic = "jobs", .node = any_node(), .groups = true}};
+    if (random_.OneIn(2)) senders_.back().window = 64;
+    simulation_.emplace(testing::SimulationOptions{.nodes = kMembers + 1,
+                                                   .seed = seed,
+                                                   .kinds = [this] { return Kinds(); },
+                                                   .members = {0, 1, 2},
+                                                   .clients = {kClient},
+                                                   .supervise = true});
+  }
+
+  std::vector<std::string> Go() {
+    simulation_->RunFor(seconds(8));
+    simulation_->Start(kClient);
+    simulation_->RunFor(seconds(2));
+    for (Subscriber& subscriber : subscribers_) {
+      if (subscriber.form == Form::kFunction) Start(subscriber);
+      if (subscriber.form == Form::kVirtual)
+        simulation_->actors(Member()).To(subscriber.name).Send(kWake, 0, [](const auto&) {});
+    }
+    Run(seconds(3), /*publishes=*/false);
+    Run(seconds(1));
+    for (uint64_t faults = 1 + random_.Below(3); faults > 0; --faults) {
+      // A quiet publisher must later conclude from its watch what has happened.
+      quiet_ = random_.OneIn(4);
+      Fault();
+      Run(seconds(orderly_ ? 12 : 1 + random_.Below(12)));
+      quiet_ = false;
+      Run(seconds(1));
+    }
+    const auto has_result = [&](const Message& message) {
+      return message.ended != TimePoint::max() || !Lives(message);
+    };
+    for (int i = 0; i < 200 && !std::ranges::all_of(messages_, has_result); ++i)
+      Run(seconds(1), /*publishes=*/false);
+    return Violations();
+  }
+  const std::string& story() const { return simulation_->story(); }
+
+ private:
+  class Listener final : public Actor {
+   public:
+    Listener(Program& program, Subscriber& subscriber) : program_(program), of_(subscriber) {
+      On(kWake, [](const int&, ActorContext&) { return absl::OkStatus(); });
+      On(kNumber,
+         [this](const int& number, ActorContext&) { return program_.Handle(of_, number); });
+    }
+    ~Listener() override {
+      if (node_.has_value()) program_.Count(of_, *node_, -1);
+    }
+    asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
+      absl::Status status = co_await Sleep(of_.load);
+      if (status.ok() && !of_.filter.empty()) status = co_await context.Subscribe(of_.filter);
+      for (int node = 0; status.ok() && node < kMembers; ++node) {
+        if (program_.simulation_->cluster().name(node) == context.system().self()) node_ = node;
+      }
+      if (node_.has_value()) program_.Count(of_, *node_, 1);
+      co_return status;
+    }
+
+   private:
+    Program& program_;
+    Subscriber& of_;
+    std::optional<int> node_;
+  };
+
+  int Member() { return static_cast<int>(random_.Below(kMembers)); }
+  TimePoint Now() { return simulation_->cluster().Now(); }
+  bool Lives(const Message& message) const {
+    const int node = message.sender->node;
+    return simulation_->exists(node) && simulation_->process(node) == message.process;
+  }
+
+  // --- The subscribers ---
+
+  void DrawSubscribers() {
+    const bool flawed = !orderly_ && random_.OneIn(2);
+    bad_one_in_ = random_.OneIn(2) ? 3 : 30;
+    const auto add = [&](const std::string& path, Form form, const char* topic,
+                         const char* filter) {
+      const uint64_t count = form == Form::kSupervised ? 1 : random_.Below(4);
+      for (uint64_t i = 0; i < count; ++i) {
+        const std::string name = absl::StrCat(path, "/", i);
+        subscribers_.push_back({.name = name,
+                                .topic = topic,
+                                .form = form,
+                                .party = path.starts_with("jobs") ? path : name,
+                                .filter = filter,
+                                .node = Member(),
+                                .flaw = static_cast<Flaw>(flawed ? random_.Below(3) : 0),
+                                .load = milliseconds(random_.OneIn(3) ? 300 : 0),
+                                .work = milliseconds(random_.OneIn(3) ? 3 : 0)});
+      }
+    };
+    add("news/function", Form::kFunction, "news", "");
+    add("news/named", Form::kNamed, "news", "");
+    add("news/till", Form::kVirtual, "news", "");
+    add("news/clerk", Form::kSupervised, "news", "");
+    add("app/user", Form::kVirtual, "news", "news");
+    add("app/watcher", Form::kVirtual, "news", "news/**");
+    add("jobs/function", Form::kFunction, "jobs", "");
+    add("jobs/named", Form::kNamed, "jobs", "");
+    add("jobs/packer", Form::kSupervised, "jobs", "");
+  }
+
+  KindTable Kinds() {
+    KindTable kinds;
+    std::set<std::string> paths;
+    for (const Subscriber& subscriber : subscribers_) {
+      const std::string path = subscriber.name.substr(0, subscriber.name.rfind('/'));
+      if (subscriber.form < Form::kVirtual || !paths.insert(path).second) continue;
+      const bool on_call = subscriber.form == Form::kVirtual;
+      Kind kind{.path = *Path::Parse(path),
+                .factory =
+                    [this](const StartArguments& start) {
+                      return std::make_unique<Listener>(
+                          *this,
+                          *std::ranges::find(subscribers_, start.name.text(), &Subscriber::name));
+                    },
+                .activation = on_call ? Activation::OnCall(milliseconds(0)) : Activation::Count(1)};
+      kind.revive = on_call;
+      kind.rebalance = on_call ? 5 : 0;
+      kind.options.attributes = {{"tier", "gold"}};
+      EXPECT_TRUE(kinds.Add(kind).ok());
+    }
+    return kinds;
+  }
+
+  void Start(Subscriber& subscriber) {
+    ActorOptions options{.holding = Holding::kShared, .attributes = {{"tier", "gold"}}};
+    ActorFactory factory = [this, &subscriber] {
+      return std::make_unique<Listener>(*this, subscriber);
+    };
+    if (subscriber.form == Form::kFunction) {
+      options.attributes[kSingleUseName] = "true";
+      factory = Hears(
+          kNumber, [this, &subscriber](const int& number) { return Handle(subscriber, number); });
+    }
+    const uint64_t process = subscriber.process = simulation_->process(subscriber.node);
+    const auto ended = [&subscriber, process](const absl::Status&) {
+      if (subscriber.process == process) subscriber.process = 0;
+    };
+    subscriber.handle.reset();
+    simulation_->actors(subscriber.node)
+        .Start(*Name::Parse(subscriber.name), factory, options,
+               [&subscriber, ended](const absl::StatusOr<ActorHandle>& started) {
+                 if (!started.ok()) return ended(started.status());
+                 subscriber.handle = *started;
+                 started->WaitStopped(ended);
+               });
+  }
+
+  void Count(Subscriber& subscriber, int node, int change) {
+    if (over_) return;
+    const bool ran = !subscriber.instances.empty();
+    if ((subscriber.instances[node] += change) <= 0) subscriber.instances.erase(node);
+    const bool runs = !subscriber.instances.empty();
+    if (ran && !runs) subscriber.gaps.emplace_back(Now(), TimePoint::max());
+    if (!ran && runs && !subscriber.gaps.empty()) subscriber.gaps.back().second = Now();
+  }
+
+  asio::awaitable<absl::Status> Handle(const Subscriber& subscriber, int number) {
+    if (absl::Status slept = co_await Sleep(subscriber.work); !slept.ok()) co_return slept;
+    Message& message = messages_.at(static_cast<size_t>(number));
+    const Flaw flaw = message.bad ? subscriber.flaw : Flaw::kNone;
+    message.runs.push_back({&subscriber, Now(), flaw == Flaw::kNone});
+    if (flaw == Flaw::kException) throw std::runtime_error("a bad message");
+    co_return flaw == Flaw::kError ? absl::DataLossError("a bad message") : absl::OkStatus();
+  }
+
+  // --- The load and the faults ---
+
+  void Publish(Sender& sender) {
+    if (!simulation_->runs(sender.node) || stopping_ == sender.node) return;
+    if (!sender.publisher.has_value()) {
+      Selector selector = Selector::Under(*Path::Parse(sender.topic));
+      if (sender.filtered) selector.Where("tier", "gold");
+      const Routing routing = sender.groups ? Routing::OnePerNextSegment() : Routing::All();
+      sender.publisher.emplace(simulation_->actors(sender.node).To(selector, routing),
+                               PublisherOptions{.max_under_way = sender.window});
+    }
+    Message& message = messages_.emplace_back(
+        Message{&sender, simulation_->process(sender.node), random_.OneIn(bad_one_in_), Now()});
+    sender.publisher->Send(kNumber, static_cast<int>(messages_.size()) - 1,
+                           [this, &message](const absl::Status& result) {
+                             message.result = result;
+                             if (!over_) message.ended = Now();
+                           });
+  }
+
+  void Run(Duration time, bool publishes = true) {
+    for (const TimePoint end = Now() + time; Now() < end;) {
+      for (Subscriber& one : subscribers_) {
+        const bool due = one.form == Form::kNamed && one.excused == TimePoint::max() &&
+                         one.process != simulation_->process(one.node);
+        if (due && simulation_->runs(one.node) && stopping_ != one.node) Start(one);
+      }
+      for (Sender& sender : senders_) {
+        if (publishes && !quiet_ && random_.OneIn(2)) Publish(sender);
+      }
+      simulation_->RunFor(milliseconds(random_.Below(time > seconds(30) ? 2'000 : 400)));
+    }
+  }
+
+  void Fault() {
+    enum { kStop, kUnsubscribe, kCrash, kFreeze, kCut };
+    const uint64_t kind = random_.Below(orderly_ ? kCrash : kCut + 1);
+    const int node = Member(), other = (node + 1 + Member()) % (kClient + 1);
+    const seconds outage(orderly_                             ? 1
+                         : random_.OneIn(8) && kind <= kCrash ? 80
+                                                              : 1 + random_.Below(24));
+    for (Subscriber& one : subscribers_) {
+      // A function is no receiver without its lease, which a cut can cost either of its ends.
+      const bool affected = one.node == node || (kind == kCut && one.node == other);
+      const bool leaves = kind == kUnsubscribe && one.handle.has_value();
+      if (affected && (one.form == Form::kFunction || leaves))
+        one.excused = std::min(one.excused, Now());
+      if (affected && leaves) one.handle->Stop(StopMode::kAfterCurrent, [](const auto&) {});
+    }
+    if (kind == kUnsubscribe) return simulation_->Tell(absl::StrCat("unsubscribe on ", node));
+    if (kind == kStop) {
+      stopping_ = node;
+      simulation_->BeginStop(node, [](const absl::Status&, Duration) {});
+      while (simulation_->exists(node)) Run(milliseconds(1));
+      stopping_.reset();
+    }
+    if (kind == kCrash) simulation_->Crash(node);
+    if (kind == kFreeze) simulation_->SetSuspended(node, true);
+    if (kind == kCut) simulation_->SetCut(node, other, true);
+    if (!orderly_ && random_.OneIn(10)) {
+      for (size_t i = 0; i < PublisherOptions().max_behind + 100; ++i) Publish(senders_.front());
+    }
+    Run(outage);
+    if (kind == kFreeze) return simulation_->SetSuspended(node, false);
+    if (kind == kCut) return simulation_->SetCut(node, other, false);
+    for (Sender& sender : senders_) {
+      if (sender.node == node) sender.publisher.reset();
+    }
+    simulation_->Start(node);
+  }
+
+  // --- The rules ---
+
+  // Whether `subscriber`, which has run a message of the same publisher at `known`, is a receiver.
+  static bool Receives(const Subscriber& subscriber, TimePoint known, const Message& message) {
+    return message.ended < subscriber.excused &&
+           std::ranges::none_of(subscriber.gaps, [&](const auto& gap) {
+             return gap.second > known &&
+                    std::min(gap.second, message.began) - gap.first >= kSurelyExpected;
+           });
+  }
+
+  std::vector<std::string> Violations() const {
+    std::map<std::string, std::string> first;  // by rule
+    std::map<std::pair<const Sender*, uint64_t>, std::map<const Subscriber*, TimePoint>> known;
+    for (size_t number = 0; number < messages_.size(); ++number) {
+      const Message& message = messages_[number];
+      const auto check = [&](bool holds, const char* rule, const std::string& party = "") {
+        if (holds) return;
+        first.try_emplace(
+            rule, absl::StrCat("[", rule, "] message ", number, " to ", party, " from node ",
+                               message.sender->node, message.sender->filtered ? " with Where" : "",
+                               " at ", message.began.time_since_epoch() / milliseconds(1),
+                               " ms: ", message.result.ToString()));
+      };
+      const bool ended = message.ended != TimePoint::max();
+      check(ended || !Lives(message), "no result");
+      check(message.result.ok() || !orderly_ || !Lives(message), "needless error");
+      std::set<std::string> ran, handled;
+      for (const Message::Run& run : message.runs) {
+        check(ran.insert(run.by->party).second, "run twice", run.by->party);
+        if (run.ok && run.at <= message.ended) handled.insert(run.by->party);
+      }
+      auto& subscribers = known[{message.sender, message.process}];
+      for (const auto& [subscriber, since] : subscribers) {
+        const bool promised = ended && message.result.ok() && Receives(*subscriber, since, message);
+        check(!promised || handled.contains(subscriber->party), "OK but not handled",
+              subscriber->party);
+      }
+      for (const Message::Run& run : message.runs) subscribers[run.by] = message.began;
+    }
+    std::vector<std::string> violations;
+    violations.reserve(first.size());
+    for (const auto& [rule, text] : first) violations.push_back(text);
+    if (known.empty()) violations.emplace_back("no message was published");
+    return violations;
+  }
+
+  testing::Random random_;
+  const bool orderly_;  // members only restart in good order, so no publication may fail
+  uint64_t bad_one_in_ = 1;
+  bool quiet_ = false, over_ = false;
+  std::optional<int> stopping_;
+  std::deque<Subscriber> subscribers_;
+  std::vector<Sender> senders_;
+  std::deque<Message> messages_;
+  std::optional<testing::Simulation> simulation_;
+};
+
+TEST(SimulationTest, PublicationsAreHandledOrReported) {
+  RunAllSeeds<Program>(kSanitized ? 4 : 24);
+}
+
+}  // namespace
+}  // namespace grid::conservation

@@ -1,0 +1,274 @@
+// Which subscribers a message's result covers, and what a failing or absent one costs the others.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "grid/actor/internal/host/actor_host.h"
+#include "grid/sleep.h"
+#include "tests/scenario/topics/fleet.h"
+
+namespace grid::fleet {
+namespace {
+
+using ::testing::HasSubstr;
+
+class ReceiversTest : public ::testing::Test {
+ protected:
+  static Selector Room() { return Selector::Under(*Path::Parse("room")); }
+  ActorSystem& client() { return fleet_.simulation.actors(kClient); }
+
+  ActorHandle Start(const std::string& name, ActorFactory factory, int node = kHost,
+                    const char* tier = "gold") {
+    std::optional<ActorHandle> handle;
+    fleet_.simulation.actors(node).Start(
+        *Name::Parse(name), std::move(factory), {.attributes = {{"tier", tier}}},
+        [&](const absl::StatusOr<ActorHandle>& started) { handle = started.value(); });
+    fleet_.simulation.RunFor(seconds(1));
+    return handle.value();
+  }
+  ActorFactory Counts(Duration work = {}) {
+    return Hears(kLine, [this, work](const std::string&) -> asio::awaitable<void> {
+      (void)co_await Sleep(work);
+      ++handled_;
+    });
+  }
+  void Retire(const char* name, int node = kHost) {
+    fleet_.simulation.actors(node).host().RetireActor(
+        *Name::Parse(name), 0, Completion<absl::Status>([](const absl::Status&) {}));
+    fleet_.simulation.RunFor(seconds(2));
+  }
+  const Line& Publish(const Publisher& publisher) {
+    const Line& line = fleet_.PublishBy(publisher, "room");
+    fleet_.Finish();
+    fleet_.simulation.RunFor(milliseconds(300));  // a kept handle begins to watch
+    return line;
+  }
+  PublishReport Report(const Publisher& publisher, const PublishReport* again = nullptr) {
+    std::optional<PublishReport> report;
+    const auto done = [&](const absl::StatusOr<PublishReport>& result) { report = result.value(); };
+    if (again == nullptr) publisher.Publish(kLine, std::string("0"), done);
+    if (again != nullptr) publisher.Republish(kLine, std::string("0"), *again, done);
+    fleet_.simulation.RunUntil([&] { return report.has_value(); }, seconds(100));
+    return report.value();
+  }
+
+  int handled_ = 0;
+  Fleet fleet_{{.network = Fleet::WithRoundTrip(milliseconds(20))}};
+};
+
+TEST_F(ReceiversTest, FailingHandlerDelaysNoOtherSubscriber) {
+  int failed = 0;
+  Start("room/broken/1", Hears(kLine, [&](const std::string&) {
+          return absl::DataLossError(absl::StrCat("error ", failed++));
+        }));
+  Start("room/steady/1", Counts(), kOtherHost);
+  for (int i = 0; i < 2'000; ++i) fleet_.Publish("room");
+  EXPECT_LT(fleet_.Finish(), seconds(2));
+  EXPECT_EQ(handled_, 2'000);
+  EXPECT_EQ(failed, 2'000);
+  EXPECT_THAT(std::string(fleet_.lines.back().status.message()),
+              ::testing::AllOf(HasSubstr("error 1999"), HasSubstr("room/broken/1")));
+}
+
+TEST_F(ReceiversTest, LargeErrorsStillReachTheirPublications) {
+  Start("room/broken/1", Hears(kLine, [](const std::string&) {
+          return absl::DataLossError(std::string(200'000, 'x'));
+        }));
+  for (int i = 0; i < 100; ++i) fleet_.Publish("room");
+  fleet_.Finish();
+  for (const Line& line : fleet_.lines) ASSERT_EQ(line.status.code(), absl::StatusCode::kDataLoss);
+}
+
+TEST_F(ReceiversTest, AwaySubscriberIsAwaitedOnceAndReportedUntilTheDeadline) {
+  Start("room/moves/1", Counts());
+  const Publisher room = client().Topic("room");
+  Publish(room);
+  Retire("room/moves/1");
+  const Line& first = Publish(room);
+  EXPECT_EQ(first.status.code(), absl::StatusCode::kUnavailable);
+  EXPECT_GT(first.took, seconds(6));
+  const Line& second = Publish(room);
+  EXPECT_THAT(std::string(second.status.message()), HasSubstr("room/moves/1"));
+  EXPECT_EQ(second.took, Duration(0));
+  fleet_.simulation.RunFor(seconds(56));
+  EXPECT_EQ(Publish(room).status, absl::OkStatus());
+}
+
+TEST_F(ReceiversTest, QuietPublisherKnowsWhyANameHasGoneAfterItsMemberHasGoneToo) {
+  Start("room/moves/1", Counts());
+  const ActorHandle leaves = Start("room/leaves/1", Counts());
+  const Publisher room = client().Topic("room");
+  Publish(room);
+  Retire("room/moves/1");
+  leaves.Stop(StopMode::kAfterQueue, asio::detached);
+  fleet_.simulation.RunFor(milliseconds(100));
+  fleet_.simulation.Crash(kHost);
+  fleet_.simulation.RunFor(seconds(25));
+  const PublishReport report = Report(room);
+  ASSERT_EQ(report.failed.size(), 1u);
+  EXPECT_EQ(report.failed[0].target.name.text(), "room/moves/1");
+}
+
+TEST_F(ReceiversTest, QuietPublisherFollowsANameThatMovesAndThenLeaves) {
+  Start("room/moves/1", Counts());
+  const Publisher room = client().Topic("room");
+  Publish(room);
+  Retire("room/moves/1");
+  Start("room/moves/1", Counts(), kOtherHost).Stop(StopMode::kAfterQueue, asio::detached);
+  fleet_.simulation.RunFor(seconds(2));
+  EXPECT_EQ(Publish(room).status, absl::OkStatus());
+}
+
+TEST_F(ReceiversTest, FailedStartCountsAsAwayOnlyAfterAFormerHolder) {
+  class Refuses final : public Actor {
+    asio::awaitable<absl::Status> OnStart(ActorContext&) override {
+      (void)co_await Sleep(seconds(1));
+      co_return absl::UnavailableError("no database");
+    }
+  };
+  const Publisher room = client().Topic("room");
+  Start("room/moves/1", Counts());
+  Publish(room);
+  Retire("room/moves/1");
+  for (const char* name : {"room/moves/1", "room/new/1"}) {
+    fleet_.simulation.actors(kOtherHost)
+        .Start(
+            *Name::Parse(name), [] { return std::make_unique<Refuses>(); }, {}, [](const auto&) {});
+  }
+  fleet_.simulation.RunFor(milliseconds(500));
+  const PublishReport report = Report(room);
+  ASSERT_EQ(report.failed.size(), 1u);
+  EXPECT_EQ(report.failed[0].target.name.text(), "room/moves/1");
+}
+
+TEST_F(ReceiversTest, PublisherLogsTheErrorsThatNoResultHas) {
+  Start("room/broken/1",
+        Hears(kLine, [](const std::string&) { return absl::DataLossError("no disk"); }));
+  const Publisher lossy(client().To(Room(), Routing::All()),
+                        {.slow = PublisherOptions::Slow::kDropOldest});
+  EXPECT_EQ(Publish(lossy).status, absl::OkStatus());
+  EXPECT_EQ(fleet_.simulation.cluster().log(kClient).Count("no disk"), 1u);
+}
+
+TEST_F(ReceiversTest, FilterKeepsAMovingActorUnlessItReturnsWithOtherAttributes) {
+  const Publisher gold(client().To(Room().Where("tier", "gold"), Routing::All()));
+  Start("room/moves/1", Counts());
+  Publish(gold);
+  int node = kHost;
+  for (const char* tier : {"gold", "silver"}) {
+    Retire("room/moves/1", node);
+    const Line& line = fleet_.PublishBy(gold, "room");
+    fleet_.simulation.RunFor(seconds(1));
+    EXPECT_EQ(line.completed, kNever);
+    Start("room/moves/1", Counts(), node = kOtherHost, tier);
+    EXPECT_EQ(fleet_.Finish(), Duration(0));
+    EXPECT_EQ(handled_, 2);
+  }
+  EXPECT_EQ(fleet_.FirstError(), absl::OkStatus());
+}
+
+TEST_F(ReceiversTest, FilterSkipsAnActorThatMarksItselfAsDraining) {
+  const Publisher gold(client().To(Room().Where("tier", "gold"), Routing::All()));
+  const ActorHandle actor = Start("room/drains/1", Counts());
+  Publish(gold);
+  actor.Update({{"tier", "gold"}, {kDraining, "true"}}, milliseconds(0), asio::detached);
+  fleet_.simulation.RunFor(seconds(1));
+  EXPECT_EQ(Publish(gold).status, absl::OkStatus());
+  EXPECT_EQ(handled_, 1);
+}
+
+TEST_F(ReceiversTest, GroupAwaitsAnAwayWorkerOnceTheOthersHaveLeft) {
+  const Publisher jobs(client().To(Room(), Routing::OnePerNextSegment()));
+  Start("room/workers/1", Counts());
+  const ActorHandle other = Start("room/workers/2", Counts(), kOtherHost);
+  for (int i = 0; i < 2; ++i) Publish(jobs);
+  Retire("room/workers/1");
+  EXPECT_EQ(Publish(jobs).status, absl::OkStatus());
+  other.Stop(StopMode::kAfterCurrent, asio::detached);
+  fleet_.PublishBy(jobs, "room");
+  fleet_.simulation.RunFor(seconds(1));
+  Start("room/workers/1", Counts());
+  fleet_.Finish();
+  EXPECT_EQ(handled_, 4);
+  EXPECT_EQ(fleet_.FirstError(), absl::OkStatus());
+}
+
+TEST_F(ReceiversTest, RepublishPassesAJobOnAndKeepsAnyOtherFailure) {
+  const auto fails =
+      Hears(kLine, [](const std::string&) { return absl::DataLossError("no disk"); });
+  const Publisher jobs(client().To(Room(), Routing::OnePerNextSegment())),
+      all = client().Topic("room");
+  const ActorHandle broken = Start("room/workers/1", fails);
+  const PublishReport job = Report(jobs), note = Report(all);
+  broken.Stop(StopMode::kAfterCurrent, asio::detached);
+  Start("room/workers/2", Counts());
+  EXPECT_EQ(Report(all, &note).status().code(), absl::StatusCode::kNotFound);
+  const PublishReport again = Report(jobs, &job);
+  EXPECT_EQ(again.status(), absl::OkStatus());
+  EXPECT_EQ(again.reached.at(0).name.text(), "room/workers/2");
+  EXPECT_EQ(handled_, 1);
+}
+
+TEST_F(ReceiversTest, WindowOf512RunsWorkersInParallel) {
+  for (int i = 0; i < 4; ++i) Start(absl::StrCat("room/workers/", i), Counts(seconds(1)));
+  const Publisher jobs(client().To(Room(), Routing::OnePerNextSegment()), {.max_under_way = 512});
+  for (int i = 0; i < 8; ++i) fleet_.PublishBy(jobs, "room");
+  EXPECT_LT(fleet_.Finish(), seconds(3));
+}
+
+TEST_F(ReceiversTest, SendFailsForAListedNameWithoutAHolder) {
+  Start("room/user/ada", Counts());
+  const Selector names =
+      Selector::Of({*Name::Parse("room/user/ada"), *Name::Parse("room/user/bob")});
+  std::vector<absl::Status> results;
+  for (const Selector& selector : {names, Selector(names).Where("tier", "gold")}) {
+    client()
+        .To(selector, Routing::All())
+        .Send(kLine, std::string("0"), [&](const absl::Status& sent) { results.push_back(sent); });
+    fleet_.simulation.RunFor(seconds(1));
+  }
+  EXPECT_EQ(results.at(0).code(), absl::StatusCode::kNotFound);
+  EXPECT_THAT(std::string(results.at(0).message()), HasSubstr("room/user/bob"));
+  EXPECT_EQ(results.at(1), absl::OkStatus());
+  EXPECT_EQ(handled_, 2);
+}
+
+// Its stop hook awaits a publication to its own topic.
+class SaysGoodbye final : public Actor {
+ public:
+  explicit SaysGoodbye(std::vector<absl::Status>& results) {
+    On(kLine, [](const std::string&, ActorContext&) { return absl::OkStatus(); });
+    BeforeStop([&results](ActorContext& context) -> asio::awaitable<absl::Status> {
+      const Publisher room = context.system().Topic("room");
+      const std::string line = "0";
+      const absl::Status sent = co_await room.Send(kLine, line);
+      results.push_back(sent);
+      co_return absl::OkStatus();
+    });
+  }
+  asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
+    co_return co_await context.Subscribe("room");
+  }
+};
+
+TEST_F(ReceiversTest, StopHookDoesNotWaitForItsOwnActor) {
+  std::vector<absl::Status> results;
+  const ActorFactory factory = [&] { return std::make_unique<SaysGoodbye>(results); };
+  Start("room/steady/1", Counts(), kOtherHost);
+  Start("app/user/leaves", factory).Stop(StopMode::kAfterQueue, asio::detached);
+  fleet_.simulation.RunFor(seconds(1));
+  Start("app/user/moves", factory);
+  Retire("app/user/moves");
+  EXPECT_EQ(results, std::vector<absl::Status>(2));
+  EXPECT_EQ(handled_, 2);
+}
+
+}  // namespace
+}  // namespace grid::fleet
