@@ -135,10 +135,9 @@ struct Codec<Reused<T>> {
     // Give a small message no large donor, because the program may hold many such messages.
     decoded.value_ = Reused<T>::Take(sizeof(T) + 4096 + 64 * bytes.size());
     internal::MessagePackDecoder decoder(bytes, limits);
-    const internal::MsgpackError error = internal::ReadOver(decoder, *decoded);
-    if (error != internal::MsgpackError::kOk) return decoder.Describe(error);
-    value = std::move(decoded);
-    return absl::OkStatus();
+    absl::Status status = decoder.Finish(internal::ReadOver(decoder, *decoded));
+    if (status.ok()) value = std::move(decoded);
+    return status;
   }
 };
 

@@ -16,7 +16,7 @@
 // definition.
 //
 // Decoding skips entries of unknown name. Missing fields keep their default. If an entry comes
-// twice, the last one counts. Bytes after the value are ignored. Nil becomes T(), an empty value,
+// twice, the last one counts. Bytes after the value are an error. Nil becomes T(), an empty value,
 // unless T is a std::optional or a smart pointer: other languages send nil for values that were
 // never set. A missing payload, as NoPayload sends it, is the default value of a class, an optional
 // or a smart pointer. An error names the field, as in: field "drives[3]" has the wrong type.
@@ -80,8 +80,7 @@ struct MessagePackCodec {
   static absl::Status Decode(BytesView bytes, T& value, const DecodeLimits& limits) {
     if (internal::kMayBeAbsent<T> && bytes.empty()) return absl::OkStatus();
     internal::MessagePackDecoder decoder(bytes, limits);
-    const internal::MsgpackError error = internal::ReadValue(decoder, value);
-    return error == internal::MsgpackError::kOk ? absl::OkStatus() : decoder.Describe(error);
+    return decoder.Finish(internal::ReadValue(decoder, value));
   }
 };
 

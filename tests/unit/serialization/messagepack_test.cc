@@ -167,8 +167,10 @@ TEST(MessagePack, MissingFields_KeepTheirDefault) {
       << "more than there are fields";
 }
 
-TEST(MessagePack, BytesBehindTheValue_AreIgnored) {
-  EXPECT_EQ(*Decoded<int>(BufferOf("05ffff")), 5);
+TEST(MessagePack, BytesBehindTheValue_AreAnError) {
+  EXPECT_EQ(
+      Decoded<int>(BufferOf("34373131")).status().message(),
+      "the value is followed by 3 more bytes; send one MessagePack value, and convert text first");
 }
 
 TEST(MessagePack, ConversionByHand_IsUsed) {

@@ -3,6 +3,7 @@
 
 #include <array>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <forward_list>
 #include <limits>
@@ -314,6 +315,32 @@ TEST(FixedArrays, TakeAtMostTheirLength) {
   EXPECT_EQ(Read<Three>("920102"), (Three{1, 2, 0}));
   EXPECT_EQ(ReadError<Three>("9401020304"), "the value has the wrong length");
   EXPECT_EQ(ReadError<Three>("9201a161"), "field \"[1]\" has the wrong type");
+}
+
+TEST(FixedArrays, OfBytes_NeedTheirLength_UnlessTheyHoldText) {
+  using Digest = std::array<uint8_t, 3>;
+  using Label = std::array<char, 3>;
+  EXPECT_EQ(Read<Digest>("c403010203"), (Digest{1, 2, 3}));
+  EXPECT_EQ(Read<Digest>("c0"), Digest());
+  EXPECT_EQ(Read<Label>("a26162"), (Label{'a', 'b', 0}));
+  for (const char* shorter : {"c4020102", "a26162", "c400"}) {
+    EXPECT_EQ(ReadError<Digest>(shorter), "the value has the wrong length");
+    EXPECT_EQ(ReadError<std::byte[3]>(shorter), "the value has the wrong length");
+    EXPECT_EQ(ReadError<char[3]>(shorter), "");
+  }
+  EXPECT_EQ(ReadError<Label>("c4020102"), "the value has the wrong length");
+  // A value that was saved with another length opens as a vector.
+  EXPECT_EQ(Read<Bytes>(HexOf(Digest{1, 2, 3})), (Bytes{1, 2, 3}));
+}
+
+TEST(Floats, ThatWouldBecomeInfinite_AreOutOfRange) {
+  using Floats = std::vector<float>;
+  constexpr double kInfinity = std::numeric_limits<double>::infinity();
+  EXPECT_EQ(ReadError<float>(HexOf(-1e300)), "the value is out of range");
+  EXPECT_EQ(ReadError<Floats>(HexOf(std::vector{1.0, 1e39, 2.0})), "field \"[1]\" is out of range");
+  EXPECT_EQ(
+      Read<Floats>(HexOf(std::vector{3.4028235e38, -kInfinity, 1e-300})),
+      (Floats{std::numeric_limits<float>::max(), -std::numeric_limits<float>::infinity(), 0}));
 }
 
 TEST(StandardContainers, KeepTheirOrderAndTheirDuplicates) {

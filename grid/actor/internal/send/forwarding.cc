@@ -36,8 +36,9 @@ absl::StatusOr<ForwardedCall> DecodeForwarded(Buffer& request) {
   if (in.Skip() != MsgpackError::kOk) {
     return absl::InvalidArgumentError("the header of a forwarded request is malformed");
   }
-  if (absl::Status decoded = Decode(request.view(), call); !decoded.ok()) return decoded;
-  request.DropFront(request.size() - in.remaining());
+  const BytesView header = request.view().first(request.size() - in.remaining());
+  if (absl::Status decoded = Decode(header, call); !decoded.ok()) return decoded;
+  request.DropFront(header.size());
   return call;
 }
 
