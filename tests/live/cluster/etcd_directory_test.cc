@@ -6,15 +6,20 @@
 
 #include <sys/resource.h>
 #include <chrono>
+#include <thread>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "grid/directory/etcd_state_store.h"
+#include "grid/directory/internal/etcd/etcd_backend.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
 #include "grid/loop/io_strand.h"
 #include "grid/testing/capture_log.h"
 #include "grid/testing/tcp_proxy.h"
+#include "grid/testing/virtual_clock.h"
 #include "tests/directory/contract.h"
 #include "tests/live/etcd_process.h"
+#include "tests/live/raw_socket.h"
 #include "tests/live/test_certificates.h"
 
 namespace grid {
@@ -295,6 +300,152 @@ TEST(EtcdWatchTest, ASilentWatch_IsNoticedWithinTenSeconds_AndMovesToTheNextEndp
     (*directory)->Stop(stopped.Handler());
     await(stopped);
   }
+}
+
+// Notes where each watch starts, and can withhold everything behind a watch's first line.
+class WatchSpy final : public HttpClient {
+ public:
+  explicit WatchSpy(asio::io_context& io) : real_(MakeHttpClient(io, RealClock(), {}).value()) {}
+
+  std::unique_ptr<HttpExchange> Post(HttpPost post,
+                                     absl::AnyInvocable<void(std::string_view)> on_part,
+                                     absl::AnyInvocable<void(absl::StatusOr<int>)> done) override {
+    if (post.target != "/v3/watch")
+      return real_->Post(std::move(post), std::move(on_part), std::move(done));
+    const uint64_t start = internal::JsonNumber(
+        internal::JsonObject(*internal::EtcdParse(post.body), "create_request"), "start_revision");
+    auto filter = [this, start, on_part = std::move(on_part),
+                   first = true](std::string_view part) mutable {
+      if (std::exchange(first, false)) {
+        starts.push_back(start);
+        on_part(stalls ? part.substr(0, part.find('\n') + 1) : part);
+      } else if (!stalls) {
+        on_part(part);
+      }
+    };
+    return real_->Post(std::move(post), std::move(filter), std::move(done));
+  }
+  HttpStats Stats() const override { return {}; }
+
+  std::vector<uint64_t> starts;
+  bool stalls = false;
+
+ private:
+  const std::unique_ptr<HttpClient> real_;
+};
+
+TEST(EtcdWatchTest, RenewalsSkipTheHistoryOfOtherKeys_ButNoEventOfAStalledStream) {
+  struct Sink final : SubscriptionSink {
+    void OnAll(std::vector<Entry>) override {}
+    void OnPut(Entry) override { ++events; }
+    void OnRemove(const Name&, uint64_t) override { ++events; }
+    void OnEnd(absl::Status why) override { ADD_FAILURE() << why; }
+    int events = 0;
+  } sink;
+  Etcd etcd;
+  ASSERT_TRUE(ReadyStatus({.endpoints = {etcd.url()}}).ok());
+  EtcdCaller caller({.endpoints = {etcd.url()}});
+  const auto change = [&](const char* target, const char* key) {
+    ASSERT_EQ(caller.Ask(target, {{"key", internal::EtcdBase64(key)}}), absl::OkStatus());
+  };
+  asio::io_context io;
+  IoStrand::Of(io).DriveByThisThread();
+  const auto clock = std::make_shared<testing::VirtualClock>();
+  auto http = std::make_unique<WatchSpy>(io);
+  WatchSpy& spy = *http;
+  const EtcdOptions options{.endpoints = {etcd.url()}, .watch_progress = {}};
+  internal::EtcdBackend backend(
+      io, std::make_shared<internal::EtcdGateway>(io, clock, options, std::move(http)), "p/",
+      seconds(6), seconds(20));
+  const auto watch = backend.Subscribe(Selector::Under(*Path::Parse("r")), sink);
+  const absl::Cleanup stop = [&] { io.stop(); };
+  const auto await = [&](absl::FunctionRef<bool()> condition) {
+    io.restart();
+    ASSERT_TRUE(RunIo(io, condition, seconds(30)));
+  };
+  const auto renew = [&](int times) {
+    for (int i = 0; i < times; ++i) {
+      const size_t before = spy.starts.size();
+      clock->Advance(seconds(30));
+      await([&] { return spy.starts.size() > before; });
+    }
+  };
+  await([&] { return !spy.starts.empty(); });
+  for (int i = 0; i < 20; ++i) change("/v3/kv/put", "p/!state/r/k/a");
+  renew(2);
+  EXPECT_EQ(spy.starts.back(), spy.starts.front() + 20);
+
+  for (const char* const target : {"/v3/kv/put", "/v3/kv/put", "/v3/kv/deleterange"}) {
+    const int before = sink.events;
+    spy.stalls = true;
+    change(target, "p/r/k/a!");
+    renew(4);
+    ASSERT_EQ(sink.events, before);
+    spy.stalls = false;
+    renew(1);
+    await([&] { return sink.events == before + 1; });
+  }
+}
+
+TEST(EtcdPrefixTest, AClusterListsAndFlushesOnlyItsOwnKeys) {
+  Etcd etcd;
+  StoppedAtEnd io;
+  const auto await = [&](auto& probe) {
+    EXPECT_TRUE(RunIo(
+        io, [&] { return probe.done(); }, seconds(60)));
+    return std::move(probe.value());
+  };
+  std::vector<std::unique_ptr<Directory>> clusters;
+  std::vector<Registration> held;
+  for (const char* prefix : {"grid/", "grid/staging/", "grid/r/", "grid/r/k/b/c"}) {
+    clusters.push_back(*MakeEtcdDirectory({.endpoints = {etcd.url()}, .prefix = prefix},
+                                          {.io = &io, .member = "http://a:1", .log = NullLog()}));
+    testing::Probe<absl::StatusOr<Registration>> registered;
+    clusters.back()->Register(N("r/k/a"), Holding::kExclusive, {}, seconds(50),
+                              registered.Handler());
+    held.push_back(await(registered).value());
+  }
+  const auto names = [&](size_t cluster) {
+    testing::Probe<absl::StatusOr<Resolution>> found;
+    clusters[cluster]->Resolve(Selector::Under(Path::Root()), seconds(20), found.Handler());
+    return await(found).value().entries.size();
+  };
+  const auto flush = [&](size_t cluster) {
+    testing::Probe<absl::StatusOr<uint64_t>> flushed;
+    clusters[cluster]->Flush(seconds(20), flushed.Handler());
+    return await(flushed).value();
+  };
+  const auto states =
+      *MakeEtcdStateStore({.endpoints = {etcd.url()}, .prefix = "grid/staging/"}, io);
+  testing::Probe<absl::Status> saved;
+  states->Save(N("r/k/a"), 1, "7", saved.Handler());
+  ASSERT_EQ(await(saved), absl::OkStatus());
+
+  EXPECT_EQ(names(0), 1u);
+  EXPECT_EQ(flush(2), 1u);
+  EXPECT_EQ(names(0), 1u);
+  EXPECT_EQ(flush(0), 1u);
+  EXPECT_EQ(names(0), 0u);
+  EXPECT_EQ(names(1), 1u);
+  testing::Probe<StateStore::Loaded> loaded;
+  states->Load(N("r/k/a"), 1, loaded.Handler());
+  EXPECT_EQ(await(loaded).value(), "7");
+  held.clear();
+  clusters.clear();
+  io.restart();
+  io.run_for(milliseconds(100));
+}
+
+TEST(EtcdSecurityTest, APortThatSpeaksOnlyGrpcIsAClearError) {
+  live::RawServer grpc;
+  std::thread server([&] {
+    live::RawSocket connection = grpc.Accept();
+    connection.ReadUntil("\r\n\r\n");
+    connection.Send(std::string("\0\0\0\4\0\0\0\0\0", 9));  // an empty SETTINGS frame
+  });
+  const absl::Status status = EtcdCaller({.endpoints = {grpc.url()}}).Ask("/v3/kv/range", {});
+  server.join();
+  EXPECT_NE(status.message().find("--listen-client-http-urls"), std::string::npos) << status;
 }
 
 TEST(EtcdLimitsTest, AnswersThatAreTooLarge_AreNamedAndCounted_AndConnectionsAreUsedAgain) {

@@ -89,6 +89,7 @@ class EtcdBackendTest : public ::testing::Test {
     backend_->Flush(seconds(5), [this](const auto& count) { status_ = count.status(); });
     Answer({200, R"({"ID":"8"})"});
     Answer({200, InTransaction(RangeWith(R"({"lease":"5","ttl":6})"))});
+    Answer({200, "{}"});  // its keys
     EXPECT_EQ(http_->asked.back().body, R"({"ID":"5"})");
   }
   // Returns why a watch ends that has a snapshot of revision 9, and then receives `line`.
@@ -283,16 +284,18 @@ TEST_F(EtcdBackendTest, AFlushBlocksNamesForTheLongestLeaseOfAnySession) {
   uint64_t removed = 0;
   backend_->Flush(seconds(5), [&](const auto& count) { removed = count.value(); });
   Answer({200, R"({"ID":"8"})"});
-  Answer({200, found + R"(,{"response_delete_range":{"deleted":"4"}}]})"});
+  Answer({200, found + "]}"});
   EXPECT_EQ(http_->asked.back().body, R"({"TTL":"60"})");
   Answer({200, R"({"ID":"9"})"});
   EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64(R"({"ttl":60})")));
   Answer({200, found + "]}"});
+  Answer({200, absl::StrCat(R"({"keys":[")", EtcdBase64("p/!member/http://a:1"), R"(",")",
+                            EtcdBase64("p/r/k/a!"), R"("]})")});
   EXPECT_EQ(http_->asked.back().target, "/v3/lease/revoke");
   Answer({200, "{}"});
   EXPECT_EQ(http_->asked.back().body, R"({"ID":"9"})");
   Answer({200, R"({"result":{"TTL":"60"}})"});
-  EXPECT_EQ(removed, 4u);
+  EXPECT_EQ(removed, 1u);
 }
 
 TEST_F(EtcdBackendTest, ARefusedSessionRevokesItsOwnLease) {

@@ -306,8 +306,8 @@ void EtcdBackend::RegisterNow(RegisterCall call, Duration limit, Done<Entry> don
     compare.push_back(Created(first, "", 0));
     compare.push_back(Created(key, "", 0));
   }
-  const std::string value = ValueText(call.member, call.incarnation, call.request, call.holding,
-                                      call.attributes, offset_.value);
+  const std::string value = ValueText(prefix_, call.member, call.incarnation, call.request,
+                                      call.holding, call.attributes, offset_.value);
   registering_.insert(call.request);
   gateway_->Ask("/v3/kv/txn",
                 Transaction(std::move(compare), {Put(key, value, mine ? lease_ : 0)},
@@ -378,8 +378,8 @@ void EtcdBackend::UpdateNow(UpdateCall call, Duration limit, StatusDone done) {
       key == keys_.end() ? OwnKey{prefix_ + "!none", call.epoch} : key->second;
   const Holding holding = at.ends_with(kMark) ? Holding::kExclusive : Holding::kShared;
   // The request stays, as a shared key shows it; an exclusive one's is not asked for any more.
-  const std::string value =
-      ValueText(call.member, call.incarnation, 0, holding, call.attributes, call.epoch - created);
+  const std::string value = ValueText(prefix_, call.member, call.incarnation, 0, holding,
+                                      call.attributes, call.epoch - created);
   gateway_->Ask("/v3/kv/txn", Transaction({Created(at, "", created)}, {Put(at, value, lease_)}),
                 limit,
                 [this, lease = lease_, name, epoch = call.epoch,

@@ -1,9 +1,9 @@
 // Flush of an EtcdBackend: takes every name from its holder.
 //
-// One transaction deletes the registrations, reads the sessions, and puts a key that blocks new
-// registrations (etcd_keys.h). Then the sessions' leases are revoked one by one, so that each
-// member finds out at its next renewal. The blocking key lasts for the longest of their leases after
-// the last session was revoked: by then every token has expired.
+// One transaction reads the sessions, and puts a key that blocks new registrations (etcd_keys.h). Then
+// the sessions' leases are revoked one by one, which deletes their registrations. It deletes no range,
+// because that would include the keys of any prefix that begins alike. The blocking key lasts for the
+// longest of the leases after the last session was revoked: by then every lease token has expired.
 #include <algorithm>
 #include <boost/json/array.hpp>
 #include <utility>
@@ -44,17 +44,15 @@ class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
   void OnGranted(const json::object& answer) {
     lease_ = JsonNumber(answer, "ID");
     const etcd::EtcdRange members = etcd::MemberRange(prefix_);
-    const etcd::EtcdRange names = etcd::RangeOf(prefix_, Selector::Under(Path::Root()));
     // The key of an earlier flush stands for the sessions that it has revoked.
     const std::string key = etcd::FlushKey(prefix_);
     json::array steps{etcd::Find(key),
                       etcd::Put(key, absl::StrCat(R"({"ttl":)", ttl_s_, "}"), lease_),
-                      etcd::Find(members.begin, members.end), etcd::Delete(names.begin, names.end)};
-    Ask("/v3/kv/txn", etcd::Transaction({}, std::move(steps)), &EtcdFlush::OnDeleted);
+                      etcd::Find(members.begin, members.end)};
+    Ask("/v3/kv/txn", etcd::Transaction({}, std::move(steps)), &EtcdFlush::OnBlocked);
   }
 
-  void OnDeleted(const json::object& answer) {
-    removed_ += etcd::Deleted(answer);
+  void OnBlocked(const json::object& answer) {
     sessions_.clear();
     int64_t longest = 0;
     for (const json::object& pair : etcd::TransactionPairs(answer)) {
@@ -72,6 +70,12 @@ class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
       // The sessions were renewed until a moment ago, so the key must last for a lease from now.
       return Ask("/v3/lease/keepalive", {{"ID", std::to_string(lease_)}}, &EtcdFlush::OnHeld);
     }
+    Ask("/v3/lease/timetolive", {{"ID", sessions_.back()}, {"keys", true}}, &EtcdFlush::OnKeys);
+  }
+
+  void OnKeys(const json::object& answer) {
+    for (const json::value& key : JsonArray(answer, "keys"))
+      removed_ += !EtcdBytes({{"key", key}}, "key").starts_with(prefix_ + etcd::kMark);
     const std::string session = std::move(sessions_.back());
     sessions_.pop_back();
     gateway_.Ask("/v3/lease/revoke", {{"ID", session}}, deadline_ - gateway_.Now(),

@@ -28,7 +28,8 @@ constexpr char kEtcdIsFull[] = "etcd has reached a limit";
 // second lease would be nobody's.
 bool Idempotent(std::string_view target) {
   return target == "/v3/kv/range" || target == "/v3/lease/keepalive" ||
-         target == "/v3/lease/revoke" || target == "/v3/auth/authenticate";
+         target == "/v3/lease/revoke" || target == "/v3/lease/timetolive" ||
+         target == "/v3/auth/authenticate";
 }
 
 // gRPC's codes are absl's. An error that says nothing may pass.
@@ -182,9 +183,11 @@ void EtcdGateway::OnWatchStart(bool duplex, bool started) {
 
 absl::Status EtcdGateway::WithTlsHint(const absl::Status& error, size_t endpoint) const {
   if (cluster_id_ != 0 || options_.endpoints[endpoint].starts_with("https://")) return error;
-  return WithText(error,
-                  absl::StrCat(error.message(),
-                               "; if etcd speaks TLS, use etcds:// (https:// in EtcdOptions)"));
+  return WithText(
+      error,
+      absl::StrCat(error.message(),
+                   "; if etcd speaks TLS, use etcds:// (https:// in EtcdOptions); if this port "
+                   "speaks only gRPC, use that of etcd's --listen-client-http-urls"));
 }
 
 void EtcdGateway::Send(size_t endpoint, HttpPost post, const json::object& body, Done done) {

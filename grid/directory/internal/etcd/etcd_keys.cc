@@ -79,43 +79,23 @@ std::vector<json::object> Pairs(const json::object& range) {
   return pairs;
 }
 
-namespace {
-
-template <typename Visit>
-void ForEachResponse(const json::object& answer, Visit visit) {
-  const json::value* responses = answer.if_contains("responses");
-  if (responses == nullptr || !responses->is_array()) return;
-  for (const json::value& response : responses->get_array()) {
-    if (response.is_object()) visit(response.get_object());
-  }
-}
-
-}  // namespace
-
 std::vector<json::object> TransactionPairs(const json::object& answer) {
   std::vector<json::object> pairs;
-  ForEachResponse(answer, [&](const json::object& response) {
-    for (json::object& pair : Pairs(JsonObject(response, "response_range"))) {
+  for (const json::value& response : JsonArray(answer, "responses")) {
+    for (json::object& pair : Pairs(JsonObject(JsonObject(response), "response_range"))) {
       pairs.push_back(std::move(pair));
     }
-  });
+  }
   return pairs;
-}
-
-uint64_t Deleted(const json::object& answer) {
-  uint64_t count = 0;
-  ForEachResponse(answer, [&](const json::object& response) {
-    count += JsonNumber(JsonObject(response, "response_delete_range"), "deleted");
-  });
-  return count;
 }
 
 json::object ValueObject(const json::object& pair) {
   return EtcdParse(EtcdBytes(pair, "value")).value_or(json::object());
 }
 
-std::string ValueText(const std::string& member, uint64_t incarnation, uint64_t request,
-                      Holding holding, const Attributes& attributes, uint64_t offset) {
+std::string ValueText(const std::string& prefix, const std::string& member, uint64_t incarnation,
+                      uint64_t request, Holding holding, const Attributes& attributes,
+                      uint64_t offset) {
   json::object values;
   for (const auto& [key, value] : attributes) values[key] = value;
   const std::string_view how = HoldingName(holding);
@@ -123,7 +103,8 @@ std::string ValueText(const std::string& member, uint64_t incarnation, uint64_t 
                      {"incarnation", incarnation},
                      {"request", request},
                      {"holding", json::string_view(how.data(), how.size())},
-                     {"attributes", std::move(values)}};
+                     {"attributes", std::move(values)},
+                     {"prefix_bytes", prefix.size()}};
   if (offset != 0) value["offset"] = offset;
   return json::serialize(value);
 }
@@ -152,10 +133,15 @@ std::optional<Entry> EntryOf(const std::string& prefix, const json::object& pair
   const std::string key = EtcdBytes(pair, "key");
   const size_t mark = key.rfind(kMark);
   if (!key.starts_with(prefix) || mark == std::string::npos || mark < prefix.size()) return {};
+  // Skip the sessions and states of a cluster whose prefix looks like a name below ours.
+  if (key.find_first_not_of("0123456789abcdef-", mark + 1) != std::string::npos) return {};
   absl::StatusOr<Name> name =
       Name::Parse(std::string_view(key).substr(prefix.size(), mark - prefix.size()));
   if (!name.ok()) return std::nullopt;
   const json::object value = ValueObject(pair);
+  // Release 0.11 does not state its prefix.
+  if (value.contains("prefix_bytes") && JsonNumber(value, "prefix_bytes") != prefix.size())
+    return {};
   Entry entry{.name = *std::move(name),
               .holding = JsonText(value, "holding") == HoldingName(Holding::kShared)
                              ? Holding::kShared

@@ -47,11 +47,13 @@ std::string OffsetKey(const std::string& prefix);
 // A range with the keys of all registrations that match a selector, and perhaps of others.
 EtcdRange RangeOf(const std::string& prefix, const Selector& selector);
 
-// The registration of one key; nothing for a key that is not one, or can't be read.
+// The registration of one key; nothing for a key that is not one, can't be read, or belongs to a cluster
+// whose prefix begins alike.
 std::optional<Entry> EntryOf(const std::string& prefix, const json::object& pair);
 // The value of a registration, written and read; empty if it is no JSON object.
-std::string ValueText(const std::string& member, uint64_t incarnation, uint64_t request,
-                      Holding holding, const Attributes& attributes, uint64_t offset);
+std::string ValueText(const std::string& prefix, const std::string& member, uint64_t incarnation,
+                      uint64_t request, Holding holding, const Attributes& attributes,
+                      uint64_t offset);
 json::object ValueObject(const json::object& pair);
 
 // Requests. A range without an end is one key.
@@ -67,13 +69,12 @@ json::object Created(const std::string& begin, const std::string& end, uint64_t 
 json::object Changed(const std::string& key, uint64_t revision);
 json::object Transaction(json::array compare, json::array success, json::array failure = {});
 
-// Parts of answers: whether the conditions held, the revision, the pairs found by a range or by the
-// ranges of a transaction, and how many pairs a transaction has deleted.
+// Parts of answers: whether the conditions held, the revision, and the pairs found by a range or by the
+// ranges of a transaction.
 bool Succeeded(const json::object& answer);
 uint64_t Revision(const json::object& answer);
 std::vector<json::object> Pairs(const json::object& range);
 std::vector<json::object> TransactionPairs(const json::object& answer);
-uint64_t Deleted(const json::object& answer);
 
 }  // namespace grid::internal::etcd
 

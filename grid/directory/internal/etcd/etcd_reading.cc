@@ -188,6 +188,46 @@ class EtcdSubscription final : public Subscription {
     timer_.Set(gateway_->Now() + (duplex_ ? interval_ : attempt_));
   }
 
+  // etcd rereads the history of all keys from the revision at which a watch starts. So skip to the
+  // revision at which the last stream began, if the range was the same then. That stream may have
+  // stalled, so its silence proves nothing. The check reads the whole range, and so waits until the
+  // renewals have reread as many revisions as the range has keys.
+  void Renew() {
+    reread_ += opened_at_ - std::min(opened_at_, seen_);
+    if (opened_at_ <= seen_ || reread_ < std::max<uint64_t>(keys_->size(), counted_)) return Open();
+    reread_ = 0;
+    const auto find = [this](uint64_t revision, json::object request) {
+      for (const auto& field : etcd::Range(range_.begin, range_.end)) request.insert(field);
+      request["revision"] = std::to_string(revision);
+      return json::object{{"request_range", std::move(request)}};
+    };
+    const json::object count = {{"count_only", true}};
+    const json::object changed = {
+        {"min_mod_revision", std::to_string(seen_ + 1)}, {"keys_only", true}, {"limit", "1"}};
+    gateway_->Ask("/v3/kv/txn",
+                  etcd::Transaction(
+                      {}, {find(seen_, count), find(opened_at_, count), find(opened_at_, changed)}),
+                  attempt_, [this, alive = alive_](const absl::StatusOr<json::object>& answer) {
+                    if (!*alive) return;
+                    if (answer.ok()) SkipIfUnchanged(*answer);
+                    Open();
+                  });
+  }
+
+  void SkipIfUnchanged(const json::object& answer) {
+    const json::array& responses = JsonArray(answer, "responses");
+    if (responses.size() != 3) return;
+    const auto count = [&](size_t i) {
+      return JsonNumber(JsonObject(JsonObject(responses[i]), "response_range"), "count");
+    };
+    counted_ = count(1);
+    // A lookup may have found a key that has come and gone since, and whose removal is still due.
+    if (count(0) == counted_ && etcd::TransactionPairs(answer).empty() &&
+        !keys_->HasKeyCreatedAfter(seen_)) {
+      seen_ = std::max(seen_, opened_at_);
+    }
+  }
+
   void End(absl::Status why) {
     // Other errors are etcd's own, such as a denied permission.
     if (!started_ && (absl::IsDeadlineExceeded(why) || absl::IsUnavailable(why))) {
@@ -198,7 +238,7 @@ class EtcdSubscription final : public Subscription {
 
   // An etcd member that hangs keeps its connections open, so only a missing response shows it.
   void CheckProgress() {
-    if (!duplex_ && started_) return Open();
+    if (!duplex_ && started_) return Renew();
     if (!duplex_ || ++unanswered_ > kMostUnanswered) {
       gateway_->OnSilentStream(endpoint_);
       return End(absl::UnavailableError("etcd has stopped responding to the watch"));
@@ -217,8 +257,8 @@ class EtcdSubscription final : public Subscription {
       gateway_->OnWatchStart(duplex_, true);
       if (!duplex_) timer_.Set(gateway_->Now() + kReopenAfter);
       // etcd was restored from a backup, and would be silent until it has caught up.
-      const uint64_t revision = etcd::Revision(result);
-      if (revision != 0 && revision < known_) {
+      opened_at_ = etcd::Revision(result);
+      if (opened_at_ != 0 && opened_at_ < known_) {
         return sink_.OnEnd(absl::UnavailableError("etcd has gone back to an earlier revision"));
       }
     }
@@ -260,9 +300,12 @@ class EtcdSubscription final : public Subscription {
   std::shared_ptr<EtcdListing> listing_;
   std::vector<Entry> listed_;  // of the pages so far
   std::unique_ptr<HttpExchange> stream_;
-  uint64_t seen_ = 0;  // the last revision that the sink has got
+  uint64_t seen_ = 0;     // the last revision that the sink has got
+  uint64_t reread_ = 0;   // revisions, since Renew last checked the range
+  uint64_t counted_ = 0;  // the keys that it had then
   // Of the stream.
-  uint64_t known_ = 0;  // seen_ when it was opened
+  uint64_t opened_at_ = 0;  // etcd's revision
+  uint64_t known_ = 0;      // seen_ when it was opened
   size_t endpoint_ = 0;
   bool duplex_ = false, started_ = false;
   const Duration interval_ = gateway_->options().watch_progress;

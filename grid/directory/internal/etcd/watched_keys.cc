@@ -25,6 +25,10 @@ void WatchedKeys::OnDeleted(const std::string& key, uint64_t revision) {
   sink_->OnRemove(name, epoch);
 }
 
+bool WatchedKeys::HasKeyCreatedAfter(uint64_t revision) const {
+  return std::ranges::any_of(known_, [&](const auto& key) { return key.first.second > revision; });
+}
+
 void WatchedKeys::OnLookupBegun(const std::shared_ptr<Lookup>& lookup) {
   std::erase_if(lookups_, [](const auto& weak) { return weak.expired(); });
   lookups_.push_back(lookup);

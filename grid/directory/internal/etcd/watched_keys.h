@@ -6,6 +6,7 @@
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_ETCD_WATCHED_KEYS_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_ETCD_WATCHED_KEYS_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -33,6 +34,9 @@ class WatchedKeys {
 
   void OnPut(const json::object& pair, const Entry& entry);
   void OnDeleted(const std::string& key, uint64_t revision);
+
+  size_t size() const { return known_.size(); }
+  bool HasKeyCreatedAfter(uint64_t revision) const;
 
   // Fills `lookup` for as long as it exists.
   void OnLookupBegun(const std::shared_ptr<Lookup>& lookup);

@@ -104,7 +104,7 @@ class PatternListTest : public RecipientsTest {
     etcd_ = http.get();
     for (size_t i = 0; i < kPatterns; ++i) {
       etcd_->table[absl::StrCat("p/grid-patterns/r/", 1'000 + i, "!1-1")] =
-          etcd::ValueText("http://m1:1", 1, 1, Holding::kShared,
+          etcd::ValueText("p/", "http://m1:1", 1, 1, Holding::kShared,
                           {{kPattern, i % 100 == 99 ? "r/**" : "r/other/**"}}, 0);
     }
     auto gateway = std::make_shared<EtcdGateway>(
