@@ -13,6 +13,7 @@
 #include <boost/beast/http/string_body.hpp>
 #include <chrono>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -165,10 +166,15 @@ class DialAttempt final : public std::enable_shared_from_this<DialAttempt> {
                 std::to_string(config_->clock->WallNow().time_since_epoch().count()));
     const std::string text = HeaderText(upgrade);
     beast::flat_buffer buffer(kMaxLeftoverBytes);
-    http::response_parser<http::string_body> parser;
+    std::optional<http::response_parser<http::string_body>> response;
     const error_code unwritten = co_await channel_->WriteAll(text);
     // Read even after a failed write, because the server may have sent its reason before it closed.
-    const error_code ec = co_await ReadHttp(*channel_, buffer, parser, HttpPart::kAll);
+    error_code ec;
+    do {
+      response.emplace();
+      ec = co_await ReadHttp(*channel_, buffer, *response, HttpPart::kAll);
+    } while (!ec && IsInterim(response->get()));
+    const http::response_parser<http::string_body>& parser = *response;
     if (ec || unwritten) co_return Broken(ec ? ec : unwritten, parser.got_some());
     if (parser.get().result() != http::status::switching_protocols)
       co_return Declined(parser.get());

@@ -17,6 +17,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -219,11 +220,14 @@ class Exchange final : public std::enable_shared_from_this<Exchange> {
     if (unwritten) co_return NoHttpResponse("writing", unwritten);
 
     beast::flat_buffer buffer(4 * kPartBytes);
-    http::response_parser<http::buffer_body> parser;
-    parser.body_limit(boost::none);
-    const error_code unread = co_await ReadHttp(*channel_, buffer, parser, HttpPart::kHeader);
-    answered_ = parser.got_some();
-    if (unread) co_return NoHttpResponse("reading", unread);
+    std::optional<http::response_parser<http::buffer_body>> response;
+    do {
+      response.emplace().body_limit(boost::none);
+      const error_code unread = co_await ReadHttp(*channel_, buffer, *response, HttpPart::kHeader);
+      answered_ = answered_ || response->got_some();
+      if (unread) co_return NoHttpResponse("reading", unread);
+    } while (IsInterim(response->get()));
+    http::response_parser<http::buffer_body>& parser = *response;
     if (post_.on_field != nullptr && done_ != nullptr) {
       for (const auto& field : parser.get()) post_.on_field(field.name_string(), field.value());
     }

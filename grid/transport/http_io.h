@@ -29,6 +29,11 @@ template <bool kIsRequest>
 asio::awaitable<error_code> ReadHttp(Channel& channel, beast::flat_buffer& buffer,
                                      beast::http::basic_parser<kIsRequest>& parser, HttpPart part);
 
+// Whether another response follows this one (RFC 9110, section 15.2).
+inline bool IsInterim(const beast::http::response_header<>& header) {
+  return header.result_int() / 100 == 1 && header.result_int() != 101;
+}
+
 // Sec-WebSocket-Key and Sec-WebSocket-Accept (RFC 6455, section 4).
 std::string NewWebSocketKey();
 std::string WebSocketAccept(std::string_view key);

@@ -118,6 +118,9 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
     // With nobody listening on a port of the ephemeral range, the kernel may pick that very port
     // for us and connect the socket to itself.
     if (!ec && socket->local_endpoint(ec) == endpoint && !ec) {
+      // Reset it, because TIME_WAIT would keep the server from binding that port.
+      socket->set_option(asio::socket_base::linger(true, 0), ec);
+      socket->close(ec);  // the destructor would undo that option
       ec = asio::error::connection_refused;
     }
     if (!ec) {

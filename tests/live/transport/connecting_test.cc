@@ -5,7 +5,9 @@
 #include <gtest/gtest.h>
 #include <netdb.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 
+#include <atomic>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/use_future.hpp>
@@ -25,7 +27,20 @@ std::promise<void>& NameServer() {
   return speaks;
 }
 
+// A connection to this port also gets it as its source, as Linux may choose by chance.
+std::atomic<uint16_t> self_connecting_port{0};
+
 }  // namespace
+
+// NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name): those are reserved.
+extern "C" int connect(int socket, const sockaddr* address, socklen_t size) {
+  static const auto system = reinterpret_cast<decltype(&connect)>(dlsym(RTLD_NEXT, "connect"));
+  if (address->sa_family == AF_INET && self_connecting_port != 0 &&
+      ntohs(reinterpret_cast<const sockaddr_in*>(address)->sin_port) == self_connecting_port) {
+    EXPECT_EQ(bind(socket, address, size), 0);
+  }
+  return system(socket, address, size);
+}
 
 // NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name): those are reserved.
 extern "C" int getaddrinfo(const char* node, const char* service, const addrinfo* hints,
@@ -109,6 +124,17 @@ TEST_F(ConnectingTest, ASourceAddressOfAnotherFamilyFailsTheAttempt) {
   EXPECT_EQ(Connect(*connector, "127.0.0.1").get(),
             "UNAVAILABLE: connecting: the host has no address of the family of source_address");
   Destroy(std::move(connector));
+}
+
+TEST_F(ConnectingTest, AConnectionToItselfIsRefused_AndLeavesThePortFree) {
+  const tcp::endpoint endpoint = acceptor_.local_endpoint();
+  acceptor_.close();
+  self_connecting_port = port_;
+  auto connector = Make();
+  EXPECT_THAT(Connect(*connector, "127.0.0.1").get(), ::testing::HasSubstr("refused"));
+  self_connecting_port = 0;
+  Destroy(std::move(connector));
+  EXPECT_NO_THROW(tcp::acceptor(io_, endpoint));
 }
 
 TEST_F(ConnectingTest, RunningOutOfDescriptorsFailsTheAttempt) {

@@ -92,6 +92,36 @@ TEST_F(HttpClientTls, CertificateOfAnotherAuthority_IsUnauthenticated) {
   EXPECT_EQ(status.code(), absl::StatusCode::kUnauthenticated) << status;
 }
 
+TEST(HttpClientResponse, InterimResponsesAndTheirFieldsAreSkipped) {
+  RawServer server;
+  IoThread thread;
+  std::unique_ptr<HttpClient> client;
+  std::unique_ptr<HttpExchange> exchange;
+  std::string seen;
+  std::promise<absl::StatusOr<int>> answered;
+  thread.Run([&] {
+    client = MakeHttpClient(thread.io(), RealClock(), {}).value();
+    exchange = client->Post(
+        {.origin = server.url(),
+         .target = "/",
+         .limit = kPatience,
+         .on_field = [&](std::string_view name, std::string_view) { seen += name; }},
+        [&](std::string_view part) { seen += part; },
+        [&](const absl::StatusOr<int>& code) { answered.set_value(code); });
+  });
+  RawSocket connection = server.Accept();
+  connection.ReadUntil("\r\n\r\n");
+  connection.Send(
+      "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n"
+      "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}");
+  EXPECT_EQ(answered.get_future().get().value_or(0), 200);
+  EXPECT_EQ(seen, "Content-Length{}");
+  thread.Run([&] {
+    exchange = nullptr;
+    client = nullptr;
+  });
+}
+
 TEST(HttpClientDuplex, AChunkIsDroppedBeforeTheResponseAndDuringAnotherWrite) {
   RawServer server;
   IoThread thread;

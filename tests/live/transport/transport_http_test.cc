@@ -332,6 +332,14 @@ TEST(Dial, OtherStatus_ShowsCodeAndBody) {
   EXPECT_NE(status.ToString().find("503: too many"), std::string::npos) << status;
 }
 
+TEST(Dial, InterimResponse_IsSkipped) {
+  std::string request;
+  const absl::Status status = DialAnswered(
+      "HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 503 Busy\r\nContent-Length: 4\r\n\r\nfull",
+      &request);
+  EXPECT_NE(status.ToString().find("503: full"), std::string::npos) << status;
+}
+
 TEST(Dial, AProxyWithoutAServer_IsNoRefusal) {
   const auto is_refusal = [](const absl::Status& error) {
     return error.GetPayload(internal::kRefusedDialPayload).has_value();
