@@ -105,6 +105,7 @@ class SpanCollector final : public SpanOutput {
 
   static constexpr size_t kMaxQueued = 20'000;
   static constexpr size_t kMaxBatch = 2'000;
+  static constexpr size_t kMaxBodyBytes = 1'000'000;  // nginx refuses more than 1 MiB by default
   static constexpr size_t kMaxResponseBytes = 64 << 10;
   static constexpr std::chrono::seconds kRequestTimeout{10};
   // Of one batch. It is the default of OpenTelemetry's collector for its own exports.
@@ -135,10 +136,9 @@ class SpanCollector final : public SpanOutput {
           RealClock()->Now() > ended_at_ + kMaxFinishTime) {
         return Warn("stop", "is too slow to take the last spans");
       }
-      const auto end =
-          queue_.begin() + static_cast<std::ptrdiff_t>(std::min(queue_.size(), kMaxBatch));
-      const std::vector<TracedCall> batch(queue_.begin(), end);
-      queue_.erase(queue_.begin(), end);
+      std::vector<TracedCall> batch(
+          queue_.begin(),
+          queue_.begin() + static_cast<std::ptrdiff_t>(std::min(queue_.size(), batch_spans_)));
       const size_t dropped = std::exchange(dropped_, 0);
       lock.unlock();
       if (dropped > 0) {
@@ -147,7 +147,11 @@ class SpanCollector final : public SpanOutput {
                                    kMaxQueued, " were waiting"));
       }
       // Encoded once, so that a repeated batch has the same span ids.
-      absl::Status sent = Send(encoder_.Encode(batch));
+      const std::string body = EncodeWhatFits(batch);
+      lock.lock();
+      queue_.erase(queue_.begin(), queue_.begin() + std::ssize(batch));
+      lock.unlock();
+      absl::Status sent = Send(body);
       if (!sent.ok()) {
         lost_ += batch.size();
         // At once: the next Write, which returns the error, may be far off.
@@ -156,6 +160,17 @@ class SpanCollector final : public SpanOutput {
       }
       lock.lock();
       if (!options_.best_effort || phase_ != Phase::kRunning) failure_ = std::move(sent);
+    }
+  }
+
+  // Shortens `batch` until its body fits, or to one span. Sizes the next batch to nearly fill a body.
+  std::string EncodeWhatFits(std::vector<TracedCall>& batch) {
+    for (;;) {
+      std::string body = encoder_.Encode(batch);
+      batch_spans_ =
+          std::clamp<size_t>(batch.size() * (kMaxBodyBytes * 98 / 100) / body.size(), 1, kMaxBatch);
+      if (body.size() < kMaxBodyBytes || batch.size() == 1) return body;
+      batch.resize(batch_spans_);
     }
   }
 
@@ -237,6 +252,7 @@ class SpanCollector final : public SpanOutput {
   std::unique_ptr<HttpClient> client_;
   std::mt19937_64 random_{std::random_device()()};
   SpanEncoder encoder_;
+  size_t batch_spans_ = kMaxBatch;
   LogLimit warnings_{std::chrono::minutes(1), /*most=*/8};
   uint64_t lost_ = 0;
   std::thread sender_;

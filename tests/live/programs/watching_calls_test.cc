@@ -170,6 +170,22 @@ TEST(ServerSpanExport, WarnsOnceOfEachKind_AndCountsEveryLostSpan) {
                                      EndsWith("spans lost in all: 20143")));
 }
 
+TEST(ServerSpanExport, SendsABacklogInFullRequestsBelowOneMegabyte) {
+  RawServer collector;
+  const auto output = admin::SpanOutput::Open(collector.url(), {.warn = [](auto&) {}}).value();
+  std::vector<internal::TracedCall> backlog(5'000);
+  for (size_t i = 0; i < backlog.size(); ++i) backlog[i].subroute = std::string(i / 5, 'x');
+  ASSERT_EQ(output->Write(backlog), absl::OkStatus());
+  for (size_t spans = 0; spans < backlog.size();) {
+    const std::string body = AnswerExport(collector, "200 OK", "{}");
+    spans += json::parse(body).at_pointer("/resourceSpans/0/scopeSpans/0/spans").as_array().size();
+    ASSERT_LE(spans, backlog.size());
+    EXPECT_LT(body.size(), 1'000'000u);
+    EXPECT_TRUE(body.size() > 500'000 || spans == backlog.size()) << body.size();
+  }
+  EXPECT_EQ(output->Finish(), absl::OkStatus());
+}
+
 TEST(ServerSpanExport, NamesItsService_AndWarnsOfAFileThatIsNamedLikeACollector) {
   const TempDir dir;
   const Names names;
