@@ -42,6 +42,12 @@ absl::StatusOr<FileVersion> LookAtFile(const std::string& path) {
   return VersionOf(status);
 }
 
+std::string AbsolutePath(const std::string& path) {
+  std::error_code error;
+  const std::filesystem::path absolute = std::filesystem::absolute(path, error);
+  return error || path.empty() ? path : absolute.string();
+}
+
 absl::StatusOr<TextFile> ReadTextFile(const std::string& path, size_t max_bytes) {
   // Not to be stopped by a pipe that nobody writes to.
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);

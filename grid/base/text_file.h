@@ -31,6 +31,10 @@ struct TextFile {
 absl::StatusOr<TextFile> ReadTextFile(const std::string& path, size_t max_bytes);
 absl::StatusOr<FileVersion> LookAtFile(const std::string& path);
 
+// For a path that is opened again later, when the working directory may be another. Links and dots stay,
+// so that the system resolves them at each use. An empty path stays empty.
+std::string AbsolutePath(const std::string& path);
+
 // Takes the byte order mark off `text`, which was read from `path`. kInvalidArgument: UTF-16.
 absl::Status MakePlainText(const std::string& path, std::string* text);
 

@@ -26,25 +26,23 @@
 #include "absl/hash/hash.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/text_file.h"
 #include "grid/directory/internal/state_folders.h"
 #include "grid/directory/internal/state_record.h"
+#include "grid/directory/internal/store_folder.h"
 #include "grid/directory/state_store.h"
 
 namespace grid {
 namespace {
 
 namespace fs = std::filesystem;
+using internal::FileError;
 using internal::StateRecord;
 
 // No segment of a name begins so: what belongs to a name is beside the folders of longer ones.
 constexpr char kState[] = "!state";
 constexpr char kDrafts[] = "!drafts";
 constexpr char kOldDraft[] = "!new";  // of release 0ec00e1
-
-absl::Status SystemError(const char* what, const fs::path& file, int error) {
-  return absl::UnavailableError(absl::StrCat("can't ", what, " ", file.string(), ": ",
-                                             std::generic_category().message(error)));
-}
 
 // A descriptor that is closed.
 class File {
@@ -74,13 +72,13 @@ absl::StatusOr<StateRecord> Read(const fs::path& path) {
   const File file(path, O_RDONLY);
   if (!file.ok()) {
     if (errno == ENOENT) return StateRecord();
-    return SystemError("open", path, errno);
+    return FileError("open", path, errno);
   }
   std::string text;
   char part[64 << 10];
   for (;;) {
     const ssize_t size = Uninterrupted([&] { return read(file.number(), part, sizeof(part)); });
-    if (size < 0) return SystemError("read", path, errno);
+    if (size < 0) return FileError("read", path, errno);
     if (size == 0) break;
     text.append(part, static_cast<size_t>(size));
     if (text.size() > StateStore::kMaxBytes + sizeof(part)) {  // more than a state and its head
@@ -111,7 +109,7 @@ class Draft {
 
   // Deletes the drafts of earlier holders. Returns the greatest epoch of any draft.
   absl::StatusOr<uint64_t> DisplaceEarlier() const {
-    if (!file_.ok()) return SystemError("open", path_, error_);
+    if (!file_.ok()) return FileError("open", path_, error_);
     uint64_t greatest = epoch_;
     std::error_code error;
     fs::directory_iterator other(path_.parent_path(), error);
@@ -120,10 +118,10 @@ class Draft {
       if (!absl::SimpleAtoi(other->path().stem().string(), &epoch)) continue;
       greatest = std::max(greatest, epoch);
       if (epoch < epoch_ && unlink(other->path().c_str()) < 0 && errno != ENOENT) {
-        return SystemError("delete", other->path(), errno);
+        return FileError("delete", other->path(), errno);
       }
     }
-    if (error) return SystemError("list", path_.parent_path(), error.value());
+    if (error) return FileError("list", path_.parent_path(), error.value());
     return greatest;
   }
 
@@ -133,16 +131,16 @@ class Draft {
     for (size_t done = 0; done < text.size();) {
       const ssize_t size = Uninterrupted(
           [&] { return write(file_.number(), text.data() + done, text.size() - done); });
-      if (size < 0) return SystemError("write", path_, errno);
+      if (size < 0) return FileError("write", path_, errno);
       done += static_cast<size_t>(size);
     }
-    if (fsync(file_.number()) < 0) return SystemError("write", path_, errno);
+    if (fsync(file_.number()) < 0) return FileError("write", path_, errno);
     std::error_code error;
     fs::rename(path_, folder_ / kState, error);
     if (error == std::errc::no_such_file_or_directory) return false;
-    if (error) return SystemError("replace", folder_ / kState, error.value());
+    if (error) return FileError("replace", folder_ / kState, error.value());
     const File entries(folder_, O_RDONLY | O_DIRECTORY);
-    if (!entries.ok() || fsync(entries.number()) < 0) return SystemError("write", folder_, errno);
+    if (!entries.ok() || fsync(entries.number()) < 0) return FileError("write", folder_, errno);
     return true;
   }
 
@@ -181,17 +179,20 @@ class FolderStateStore final : public internal::RecordStore {
   void StartChange(Change change) override {
     Strand& strand = strands_[absl::Hash<Name>()(change.name) % strands_.size()];
     asio::post(strand, [this, in_use = in_use_, change = std::move(change)]() mutable {
-      change.finish(Apply(change)).Post();
+      const absl::StatusOr<fs::path> folder = folder_.Of(change.name);
+      Loaded result = folder.ok() ? Apply(change, *folder) : folder.status();
+      // Check again, because the folder may have been unmounted meanwhile.
+      if (absl::Status own = folder_.CheckIsOwn(); !own.ok()) result = std::move(own);
+      change.finish(std::move(result)).Post();
     });
   }
 
   // Returns the state that is stored afterwards.
-  Loaded Apply(const Change& change) const {
+  static Loaded Apply(const Change& change, const fs::path& folder) {
     const uint64_t epoch = change.epoch;
-    const fs::path folder = folder_ / change.name.text();
     std::error_code error;
     fs::create_directories(folder / kDrafts, error);
-    if (error) return SystemError("make", folder / kDrafts, error.value());
+    if (error) return FileError("make", folder / kDrafts, error.value());
     // The second attempt finds the epoch of the holder that has deleted the first one's draft.
     for (int attempt = 0; attempt < 2; ++attempt) {
       const Draft draft(folder, epoch);
@@ -209,10 +210,10 @@ class FolderStateStore final : public internal::RecordStore {
       if (!committed.ok()) return committed.status();
       if (*committed) return std::move(record->state);
     }
-    return SystemError("replace", folder / kState, ENOENT);
+    return FileError("replace", folder / kState, ENOENT);
   }
 
-  const fs::path folder_;
+  internal::StoreFolder folder_;
   const std::shared_ptr<asio::io_context> threads_;
   std::vector<Strand> strands_;
   // Each unfinished change holds a copy. The last copy destroys the promise, which makes `unused_` ready.
@@ -225,10 +226,10 @@ class FolderStateStore final : public internal::RecordStore {
 absl::StatusOr<std::shared_ptr<StateStore>> MakeFolderStateStore(const std::string& folder) {
   std::error_code error;
   fs::create_directories(folder, error);
-  if (error) return SystemError("make", folder, error.value());
+  if (error) return FileError("make", folder, error.value());
   absl::StatusOr<std::shared_ptr<asio::io_context>> threads = internal::OpenStateFolder(folder);
   if (!threads.ok()) return threads.status();
-  return std::make_shared<FolderStateStore>(folder, *std::move(threads));
+  return std::make_shared<FolderStateStore>(internal::AbsolutePath(folder), *std::move(threads));
 }
 
 }  // namespace grid

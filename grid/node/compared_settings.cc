@@ -166,18 +166,6 @@ std::map<std::string, SettingDifference> DescribeDifferences(
   return differences;
 }
 
-std::vector<std::string> StateFolderWarnings(const Manager& manager) {
-  std::vector<std::string> warnings;
-  for (const auto& [path, folder] : StateFoldersOf(manager)) {
-    if (!folder.ignores_case) continue;
-    warnings.push_back(
-        absl::StrCat("has the state folder ", Quoted(path),
-                     ", which ignores letter case, so actors such as alice and Alice "
-                     "share one state; use a case-sensitive file system"));
-  }
-  return warnings;
-}
-
 SettingsComparison::SettingsComparison(const Manager& manager, Membership& members,
                                        std::function<ComparedSettings()> own,
                                        std::function<std::string()> problem)
@@ -190,11 +178,6 @@ SettingsComparison::SettingsComparison(const Manager& manager, Membership& membe
   for (const auto& [path, folder] : StateFoldersOf(manager)) folder_ids_[path] = folder.id;
 }
 
-Duration SettingsComparison::first_pause() const {
-  // Log the faults of a folder before its first save.
-  return StateFolderWarnings(manager_).empty() ? kComparisonPeriod : Duration(0);
-}
-
 Duration SettingsComparison::pause() const {
   return std::max(kComparisonPeriod,
                   std::ssize(members_.View()->members) * kComparisonPeriodPerMember);
@@ -202,9 +185,6 @@ Duration SettingsComparison::pause() const {
 
 // A comparison misses a change that a sole member sees, or that all members see alike.
 void SettingsComparison::LogStateFolders(TimePoint now) {
-  for (const std::string& warning : StateFolderWarnings(manager_)) {
-    if (warnings_.Due(warning, now)) log_->Log(LogLevel::kWarning, "this node " + warning);
-  }
   for (const auto& [path, folder] : StateFoldersOf(manager_)) {
     const std::string before = std::exchange(folder_ids_[path], folder.id);
     if (before.empty() || folder.id.empty() || before == folder.id) continue;

@@ -56,9 +56,6 @@ struct SettingDifference {
 std::map<std::string, SettingDifference> DescribeDifferences(
     const std::map<std::string, ComparedSettings>& by_member, bool is_public = false);
 
-// The faults of this process's state folders. Each continues a sentence after the member's name.
-std::vector<std::string> StateFolderWarnings(const Manager& manager);
-
 // Publishes this member's settings in kSettingsAttribute, and logs the differences from those of
 // the others. Belongs to the node's I/O thread. Everything must outlive it.
 class SettingsComparison final {
@@ -67,9 +64,8 @@ class SettingsComparison final {
   SettingsComparison(const Manager& manager, Membership& members,
                      std::function<ComparedSettings()> own, std::function<std::string()> problem);
 
-  // Call it after `first_pause`, and then after each `pause`.
+  // Call it after each `pause`.
   void Compare();
-  Duration first_pause() const;
   Duration pause() const;
 
   // The number of settings with a lasting difference. Any thread.

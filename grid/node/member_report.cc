@@ -191,7 +191,6 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
                       .certificate_warning_days = stats.certificate_warning_days,
                       .setting_problems = stats.setting_problems,
                       .cluster = CoreAccess::Of(manager)->context().options.cluster,
-                      .program = {.warnings = StateFolderWarnings(manager)},
                       .blocked_io_threads = stats.blocked_io_threads};
   if (absl::IsPermissionDenied(
           RefusedWrites::OfProcess().Error(CoreAccess::Of(manager)->context().clock->Now())))

@@ -234,7 +234,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
         manager, *members_, [this] { return OwnSettings(); },
         [this] { return std::string(SharedPrefixProblem().message()); });
     check_timer_ = std::make_unique<LoopTimer>(io_, *clock_, [this] { RunPeriodicChecks(); });
-    check_timer_->Set(clock_->Now() + comparison_->first_pause());
+    check_timer_->Set(clock_->Now() + comparison_->pause());
   }
   drain_ = std::make_unique<MemberDrain>(*kinds_, *actors_, *members_);
   starter_ =

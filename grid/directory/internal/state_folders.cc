@@ -25,18 +25,6 @@ constexpr size_t kMaxFolderIds = 8, kMaxFolderPathBytes = 255;
 
 constexpr std::chrono::seconds kShortestRereadInterval{1};
 
-// kNotFound only if the file or its folder does not exist.
-absl::StatusOr<std::string> ReadFolderId(const std::string& path) {
-  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (file < 0 && (errno == ENOENT || errno == ENOTDIR)) return absl::NotFoundError(path);
-  if (file < 0) return absl::UnavailableError(path);
-  std::array<char, 64> id = {};
-  const ssize_t size = read(file, id.data(), id.size());
-  close(file);
-  if (size <= 0) return absl::UnavailableError(path);
-  return std::string(id.data(), static_cast<size_t>(size));
-}
-
 // Has no effect in a folder that is read-only or does not exist.
 void MakeFolderId(const std::string& path) {
   std::random_device random;
@@ -57,14 +45,13 @@ void MakeFolderId(const std::string& path) {
 
 // The errors are those of ReadFolderId.
 absl::StatusOr<StateFolder> InspectFolder(const std::string& folder, bool make_id) {
-  const std::string path = folder + "/!id";
-  absl::StatusOr<std::string> id = ReadFolderId(path);
+  absl::StatusOr<std::string> id = ReadFolderId(folder);
   if (make_id && absl::IsNotFound(id.status())) {
-    MakeFolderId(path);
-    id = ReadFolderId(path);
+    MakeFolderId(folder + "/!id");
+    id = ReadFolderId(folder);
   }
   if (!id.ok()) return id.status();
-  return StateFolder{.id = *id, .ignores_case = ReadFolderId(folder + "/!ID").value_or("") == *id};
+  return StateFolder{.id = *id};
 }
 
 struct DiskThreads {
@@ -158,6 +145,18 @@ absl::StatusOr<std::shared_ptr<boost::asio::io_context>> OpenStateFolder(
     }
   }
   return std::shared_ptr<boost::asio::io_context>(threads, &threads->io);
+}
+
+absl::StatusOr<std::string> ReadFolderId(const std::string& folder) {
+  const std::string path = folder + "/!id";
+  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (file < 0 && (errno == ENOENT || errno == ENOTDIR)) return absl::NotFoundError(path);
+  if (file < 0) return absl::UnavailableError(path);
+  std::array<char, 64> id = {};
+  const ssize_t size = read(file, id.data(), id.size());
+  close(file);
+  if (size <= 0) return absl::UnavailableError(path);
+  return std::string(id.data(), static_cast<size_t>(size));
 }
 
 std::string NormalFolderPath(const std::string& folder) {

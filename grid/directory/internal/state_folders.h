@@ -16,14 +16,15 @@ namespace grid::internal {
 inline constexpr char kMissingFolderId[] = "missing";
 
 struct StateFolder {
-  std::string id = {};  // empty: it never had one
-  bool ignores_case = false;
+  std::string id = {};        // empty: it never had one
   std::string first_id = {};  // the id when a store first opened the folder
 };
 
 // Notes the folder's id, and returns the context of the threads that wait for its disk. The last
 // owner joins them.
 absl::StatusOr<std::shared_ptr<boost::asio::io_context>> OpenStateFolder(const std::string& folder);
+// kNotFound only if the folder or its id does not exist.
+absl::StatusOr<std::string> ReadFolderId(const std::string& folder);
 // The absolute path without dots and a final slash. Symbolic links stay, because they differ by machine.
 std::string NormalFolderPath(const std::string& folder);
 // The first folders that were opened, by that path, as they were last read. It never waits for a disk,

@@ -18,6 +18,7 @@
 #include <cstddef>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <functional>
 #include <memory>
 #include <string>
@@ -65,7 +66,7 @@ TEST(StateFoldersTest, TheIdFollowsAnUnmountAndAMount) {
     fs::remove_all(gone);
     Await([&] { return IdOf(emptied) != id && IdOf(gone) == "missing"; });
     Require(IdOf(emptied) == "missing" && fs::is_empty(emptied) && !fs::exists(gone));
-    Require(first->Save(N("r/k/a"), 1, "7", asio::use_future).get().ok());
+    fs::create_directory(emptied + "/r");
     Await([&] { return IdOf(emptied).size() == 16; });
     Require(IdOf(emptied) != id);
     fs::rename(emptied + ".shared/!id", emptied + "/!id");
@@ -110,13 +111,70 @@ TEST(StateFoldersTest, ARereadThatHangs_DelaysNoSaveAndNoExit) {
   });
 }
 
-TEST(StateFoldersTest, AFolderThatIgnoresLetterCaseIsAWarning) {
+bool Saves(StateStore& store, const char* name, const char* state) {
+  return store.Save(N(name), 1, state, asio::use_future).get().ok();
+}
+
+std::string Loaded(StateStore& store, const char* name) {
+  const StateStore::Loaded state = store.Load(N(name), 1, asio::use_future).get();
+  return state.ok() ? state->value_or("none") : "error";
+}
+
+TEST(StateFoldersTest, AStoreFailsWhileItsFolderIsUnmounted_AndWorksAfterANewMount) {
   InOwnProcess([](const std::string& folder) {
     const auto store = *MakeFolderStateStore(folder);
-    const Manager manager(ManagerOptions{.local = "http://127.0.0.1:1"});
-    Require(internal::StateFolderWarnings(manager).empty());
+    Require(Saves(*store, "r/k/a", "7"));
+    fs::rename(folder, folder + ".shared");
+    Require(!Saves(*store, "r/k/a", "8") && !fs::exists(folder));
+    fs::create_directory(folder);
+    Require(!Saves(*store, "r/k/a", "8") && Loaded(*store, "r/k/a") == "error" &&
+            fs::is_empty(folder));
+    std::ofstream(folder + "/!id") << "of the mount point";
+    Require(!Saves(*store, "r/k/a", "8"));
+    fs::rename(folder, folder + ".bare");
+    fs::copy(folder + ".shared", folder, fs::copy_options::recursive);  // with other inodes
+    Require(Loaded(*store, "r/k/a") == "7" && Saves(*store, "r/k/a", "9"));
+  });
+}
+
+TEST(StateFoldersTest, AnUnusedStoreTakesTheFolderThatIsMountedLate) {
+  InOwnProcess([](const std::string& folder) {
+    Require(Saves(**MakeFolderStateStore(folder + ".shared"), "r/k/a", "7"));
+    const auto store = *MakeFolderStateStore(folder);
+    fs::rename(folder, folder + ".bare");
+    fs::rename(folder + ".shared", folder);
+    Require(Loaded(*store, "r/k/a") == "7");
+    fs::rename(folder, folder + ".shared");
+    fs::rename(folder + ".bare", folder);
+    Require(!Saves(*store, "r/k/a", "8"));
+  });
+}
+
+TEST(StateFoldersTest, AStoreKeepsItsFolderAfterChdir) {
+  InOwnProcess([](const std::string& folder) {
+    fs::create_directories(folder + "/run");
+    fs::current_path(folder);
+    const auto store = *MakeFolderStateStore("carts");
+    fs::current_path("run");
+    Require(Saves(*store, "r/k/a", "7") && fs::exists(folder + "/carts/r/k/a/!state"));
+  });
+}
+
+TEST(StateFoldersTest, NamesKeepTheirOwnStatesWhereLetterCaseIsIgnored) {
+  InOwnProcess([](const std::string& folder) {
+    Require(Saves(**MakeFolderStateStore(folder), "r/k/Alice", "old"));
+    // These links give the spellings below one file each, as such a file system does.
     fs::create_symlink("!id", folder + "/!ID");
-    Await([&] { return internal::StateFolderWarnings(manager).size() == 1; });
+    fs::create_symlink("k", folder + "/r/K");
+    for (const char* other : {"alice", "ALICE"})
+      fs::create_symlink("Alice", folder + "/r/k/" + other);
+    const auto store = *MakeFolderStateStore(folder);
+    for (const char* name : {"r/k/alice", "r/k/ALICE", "r/K/Alice", "r/k/Bob"})
+      Require(Loaded(*store, name) == "none" && Saves(*store, name, name));
+    const auto restarted = *MakeFolderStateStore(folder);
+    for (const char* name : {"r/k/alice", "r/k/ALICE", "r/K/Alice", "r/k/Bob"})
+      Require(Loaded(*restarted, name) == name);
+    Require(Loaded(*restarted, "r/k/Alice") == "old" && fs::exists(folder + "/r/k/Bob/!state"));
   });
 }
 
