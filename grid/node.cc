@@ -76,6 +76,16 @@ absl::Status AwaitView(Membership& members, steady_clock::time_point end, Wanted
   }
 }
 
+// Waits for a client to learn the cluster's list, so that its first default quorum can be counted.
+void AwaitList(const internal::NodeParts& parts) {
+  const auto end = steady_clock::now() + std::chrono::seconds(2);
+  while (steady_clock::now() < end) {
+    const auto listed = parts.discovery().lists().listed;
+    if (listed.has_value() && (listed->empty() || !parts.members().View()->listed.empty())) return;
+    std::this_thread::sleep_for(kSettledCheckInterval);
+  }
+}
+
 std::unique_ptr<Manager> MakeManager(const NodeOptions& options, absl::Status* wrong) {
   absl::StatusOr<ManagerOptions> made = internal::MakeManagerOptions(options);
   wrong->Update(made.status());
@@ -179,11 +189,6 @@ struct Node::Inside : internal::NodeAdditions {
     return absl::FailedPreconditionError(
         absl::StrCat(operation, " needs a node that runs, with a directory, but ", why));
   }
-  void SetMembers(const NodeOptions& tidied) {
-    members = tidied.members;
-    const auto sources = std::count_if(members.begin(), members.end(), internal::IsDiscoverySeed);
-    *configured = members.size() - static_cast<size_t>(sources) + (tidied.client ? 0 : 1);
-  }
   // For the accessors, which return a reference and so can't return an error.
   internal::NodeParts& Parts(const char* accessor) {
     if (parts == nullptr || (failed && !warned.exchange(true))) {
@@ -202,6 +207,7 @@ struct Node::Inside : internal::NodeAdditions {
   absl::Status failure = {};  // constant once `failed` is set
   std::atomic<bool> failed{false};
   std::atomic<bool> warned{false};
+  std::atomic<bool> awaited_list{false};
   // The directory, the members and all timers: one thread, which outlives what stands on it. It
   // begins once the port is ours: a program that is started twice by mistake must not take the
   // names of the first.
@@ -212,14 +218,13 @@ struct Node::Inside : internal::NodeAdditions {
   std::vector<std::string> members = {};            // of the last SetMembers, or of the options
   std::vector<ConfiguredGroup> groups = {};         // they follow `members`
   std::unique_ptr<internal::NodeParts> parts = {};  // null before Start, and without names
-  // The number of named members, including this one.
-  std::shared_ptr<std::atomic<size_t>> configured = std::make_shared<std::atomic<size_t>>();
   std::shared_ptr<internal::ProgramReporter> program =
       std::make_shared<internal::ProgramReporter>();
 };
 
 Node::Node(NodeOptions options) : inside_(std::make_unique<Inside>()) {
   internal::SetUpLogs(&options.manager);
+  internal::ResolveNodeFiles(options);
   inside_->wrong = internal::Tidy(&options);
   if (inside_->wrong.ok() && internal::WantsFreePort(options)) {
     inside_->wrong = ReserveOwnPort(inside_->port.emplace(inside_->thread.io()), &options);
@@ -227,7 +232,7 @@ Node::Node(NodeOptions options) : inside_(std::make_unique<Inside>()) {
   manager_ = MakeManager(options, &inside_->wrong);
   internal::CoreAccess::Of(*manager_)->SetDrainDelay(options.drain_delay,
                                                      !options.allow_join.empty());
-  inside_->SetMembers(options);
+  inside_->members = options.members;
   inside_->options = std::move(options);
 }
 
@@ -504,7 +509,7 @@ absl::Status Node::SetMembers(std::vector<std::string> members, std::vector<std:
   for (const std::string& member : removed) {
     if (inside_->parts == nullptr) manager_->RemovePeer(member).IgnoreError();
   }
-  inside_->SetMembers(options);
+  inside_->members = options.members;
   return absl::OkStatus();
 }
 
@@ -578,9 +583,14 @@ internal::NodeAdditions& internal::AdditionsOf(Node& node) { return *node.inside
 Directory& Node::directory() const { return inside_->Parts("directory()").directory(); }
 absl::StatusOr<PeerGroup> Node::Group(MemberFilter filter) const {
   if (inside_->process.Inherited()) return InheritedError();
-  if (HasDirectory())
-    return internal::MemberGroupOf(*manager_, members(), std::move(filter), inside_->configured);
   const NodeOptions& options = inside_->options;
+  if (HasDirectory()) {
+    if (options.client) {
+      inside_->parts->discovery().FollowList();
+      if (!OnOwnThread() && !inside_->awaited_list.exchange(true)) AwaitList(*inside_->parts);
+    }
+    return MemberGroup(*manager_, members(), std::move(filter));
+  }
   if (!options.directory.empty() && options.directory != "none") {
     return absl::FailedPreconditionError("with a directory, Group needs a node that has started");
   }

@@ -29,14 +29,6 @@ using MemberFilter = std::function<bool(const Member&)>;
 absl::StatusOr<PeerGroup> MemberGroup(Manager& manager, Membership& members,
                                       MemberFilter filter = {});
 
-namespace internal {
-template <typename Configured>
-absl::StatusOr<PeerGroup> MemberGroupOf(Manager& manager, Membership& members, MemberFilter filter,
-                                        const Configured&) {
-  return MemberGroup(manager, members, filter);
-}
-}  // namespace internal
-
 }  // namespace grid
 
 #endif  // GRID_GRID_MEMBERSHIP_MEMBER_GROUP_H_

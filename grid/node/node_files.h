@@ -12,6 +12,9 @@ namespace grid::internal {
 // MinIO's credentials need a restart, which a change of their files then says.
 void WatchNodeFiles(const NodeOptions& options, Manager& manager, EtcdOptions& etcd);
 
+// Makes the paths absolute that the node or its isolated actors open after it was made.
+void ResolveNodeFiles(NodeOptions& options);
+
 }  // namespace grid::internal
 
 #endif  // GRID_GRID_NODE_NODE_FILES_H_

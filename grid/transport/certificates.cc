@@ -19,6 +19,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "grid/base/text.h"
+#include "grid/base/text_file.h"
 #include "grid/transport/openssl_check.h"
 
 namespace grid::internal {
@@ -191,6 +192,8 @@ absl::StatusOr<std::shared_ptr<Certificates>> Certificates::Open(TlsOptions opti
     return absl::InvalidArgumentError(
         "TlsOptions: certificate_file and key_file go together; only one is set");
   }
+  for (std::string* path : {&options.certificate_file, &options.key_file, &options.ca_file})
+    *path = AbsolutePath(*path);
   std::shared_ptr<Certificates> certificates(
       new Certificates(std::move(options), std::move(clock), std::move(log)));
   if (!certificates->has_own() && certificates->options_.ca_file.empty()) return certificates;

@@ -14,6 +14,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "grid/admin/settings/command_line.h"
 #include "grid/base/host_url.h"
 #include "grid/base/log.h"
 #include "grid/node/manager_options.h"
@@ -56,7 +57,7 @@ CLI::Option* AddHandlerOption(CLI::App& command, const std::string& option, Hand
                               const std::string& help) {
   const auto take = [flags, option](const std::string& text) {
     int64_t id = 0;
-    if (!CLI::detail::lexical_cast(text, id)) {
+    if (!CLI::detail::lexical_cast(admin::WithoutLeadingZeros(text), id)) {
       if (text.empty()) throw CLI::ValidationError(option, "is empty");
       flags->name = text;
     } else if (id < 1 || id > HandlerId::kMax) {

@@ -71,6 +71,14 @@ std::string Unknown(const CLI::App& app) {
   return what + WithoutUserInfo(typed) + HintFor(typed, known);
 }
 
+void ReadIntegersAsDecimal(CLI::App& command) {
+  for (CLI::Option* option : command.get_options()) {
+    const std::string type = option->get_type_name();
+    if (type.starts_with("INT") || type.starts_with("UINT")) option->transform(WithoutLeadingZeros);
+  }
+  for (CLI::App* subcommand : command.get_subcommands({})) ReadIntegersAsDecimal(*subcommand);
+}
+
 // As text: a line that begins with a dot would be a request.
 std::string Plain(const std::string& text) {
   return "\\&" + absl::StrReplaceAll(text, {{"\\", "\\e"}, {"-", "\\-"}, {"\n", "\n\\&"}});
@@ -168,6 +176,7 @@ ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv) {
   // The parser would read an empty value as true.
   if (std::count(argv, argv + argc, std::string_view("--insecure=")) > 0)
     return ParseResult::Refuse(app.get_name(), "--insecure=: the value is empty");
+  ReadIntegersAsDecimal(app);
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
@@ -187,6 +196,13 @@ ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv) {
   if (slip.is_protection) return ParseResult::Refuse(app.get_name(), slip.why);
   if (!slip.why.empty()) PrintError(app.get_name(), "warning: " + slip.why);
   return ParseResult::Go();
+}
+
+std::string WithoutLeadingZeros(std::string text) {
+  const size_t first = std::min(text.find_first_not_of(" \t+-"), text.size());
+  size_t end = first;
+  while (text[end] == '0' && absl::ascii_isdigit(static_cast<unsigned char>(text[end + 1]))) ++end;
+  return text.erase(first, end - first);
 }
 
 void PrintError(std::string_view program, std::string_view message) {

@@ -36,6 +36,9 @@ class ParseResult {
 // which are explained in one line on standard error.
 ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv);
 
+// For an integer that CLI11 converts, which would take a leading zero for octal. 0x10 stays.
+std::string WithoutLeadingZeros(std::string text);
+
 // Prints "PROGRAM: MESSAGE" as one line on standard error, whatever the message holds.
 void PrintError(std::string_view program, std::string_view message);
 

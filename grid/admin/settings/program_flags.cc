@@ -20,6 +20,7 @@
 #include "grid/admin/settings/node_flags.h"
 #include "grid/admin/settings/one_of.h"
 #include "grid/admin/settings/yaml_config.h"
+#include "grid/base/text_file.h"
 #include "grid/node/manager_options.h"
 
 namespace grid::admin {
@@ -143,6 +144,9 @@ ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* 
   AddAdminFlags(app, flags);
   AddLimitFlags(app, program.flags, &flags->node);
   app.set_config("--config", "", "YAML file with any of these flags; the command line wins");
+  // Reload the file of the start, because the working directory may have changed.
+  if (const std::string& first = source.first.config; !first.empty())
+    app.get_config_ptr()->transform([first](const std::string&) { return first; });
   app.config_formatter(std::make_shared<YamlConfig>(app, &flags->warnings));
   app.allow_config_extras(false);
   app.add_flag(
@@ -181,6 +185,7 @@ ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* 
   if (const absl::Status status = NameFlags(internal::Tidy(&flags->node)); !status.ok()) {
     return ParseResult::Refuse(program.name, std::string(status.message()));
   }
+  flags->config = internal::AbsolutePath(flags->config);
   flags->admin.origins = flags->node.allowed_origins;
   flags->admin.program = program.name;
   flags->admin.version = program.version;

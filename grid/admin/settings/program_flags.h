@@ -27,7 +27,7 @@ struct ParsedFlags {
   LogLevel log_level = LogLevel::kInfo;
   GivenFlags given;
   std::vector<EffectiveFlag> effective;
-  std::string config;  // its path
+  std::string config;  // its absolute path
   bool check = false;
   std::vector<std::string> warnings;
   std::vector<std::string> likely_slips;  // only logged: they change neither --check nor the status

@@ -62,6 +62,7 @@ absl::StatusOr<std::vector<std::string>> SecretsIn(const std::string& path,
 
 absl::StatusOr<std::shared_ptr<SecretFile>> OpenSecretFile(TokenFileOptions options) {
   using Secrets = std::vector<std::string>;
+  options.file = AbsolutePath(options.file);
   const auto load = [path = options.file, may_be_empty = options.may_be_empty](
                         const Secrets*,
                         std::vector<std::string>& warnings) -> absl::StatusOr<Secrets> {
