@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "handlers/internal/interceptor_chain.h"
 
 namespace grid::internal {
 namespace {
@@ -49,10 +51,17 @@ OfferedHandlers OfferMessage(const KindTable* kinds, const SignatureQuery& query
 
 absl::Status ServeOfferedHandlers(Manager& manager, std::function<const KindTable*()> kinds) {
   return kOfferedSignature.Register(
-      manager, [&manager, kinds = std::move(kinds)](const SignatureQuery& query) {
-        if (!query.actor.empty()) return OfferMessage(kinds ? kinds() : nullptr, query);
-        const HandlerTable& table = CoreAccess::Of(manager)->context().handlers;
-        return query.handler != 0 ? OfferHandler(table, query) : OfferAll(table);
+      manager,
+      [&manager, kinds = std::move(kinds)](const SignatureQuery& query, RequestContext& context) {
+        const bool of_handler = query.actor.empty() && query.handler != 0;
+        const std::string target =
+            of_handler ? absl::StrCat(query.handler, "/", query.subroute) : "";
+        return Intercepted(
+            context, CallAction::kStatus, target, [&]() -> absl::StatusOr<OfferedHandlers> {
+              if (!query.actor.empty()) return OfferMessage(kinds ? kinds() : nullptr, query);
+              const HandlerTable& table = CoreAccess::Of(manager)->context().handlers;
+              return of_handler ? OfferHandler(table, query) : OfferAll(table);
+            });
       });
 }
 

@@ -45,7 +45,7 @@ constexpr OwnHandler kOwnHandlers[] = {
     {reserved::kTraceCalls, kTrace},
     {reserved::kOperate, kLogLevel, true},
     {reserved::kReload, kReload, true},
-    {reserved::kListHandlers, kStatus},
+    {reserved::kListHandlers, kStatus, true},
     {reserved::kConnections, kStatus, true},
     {reserved::kForward, kSend, true},
     {reserved::kConfirmNames, kDiscover},

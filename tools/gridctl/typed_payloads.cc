@@ -1,6 +1,5 @@
 #include "tools/gridctl/typed_payloads.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -20,11 +19,6 @@ using Format = internal::Schema::Format;
 bool BeginsLikeContainer(std::string_view text) {
   const std::string_view json = internal::TrimJson(text);
   return json.starts_with('{') || json.starts_with('[');
-}
-
-// No MessagePack value of several bytes begins so.
-bool BeginsLikeJson(std::string_view payload) {
-  return payload.size() > 1 && (BeginsLikeContainer(payload) || payload.starts_with('"'));
 }
 
 // Text that is no JSON is a string.
@@ -59,12 +53,7 @@ absl::StatusOr<TypedPayloads> TypedPayloads::Ask(const Connection& node,
   payloads.canonical_ = flags.canonical;
   absl::StatusOr<internal::OfferedHandlers> offered =
       internal::kOfferedSignature.CallBlocking(node, query, {.timeout = timeout});
-  if (offered.ok()) {
-    payloads.messagepack_ =
-        std::any_of(offered->handlers.begin(), offered->handlers.end(), [&](const auto& of) {
-          return of.handler == query.handler && of.subroute == query.subroute && of.messagepack;
-        });
-  }
+  payloads.described_ = offered.ok();
   if (!offered.ok() || !offered->signature.has_value()) {
     if (!flags.canonical && !flags.print) return payloads;
     if (offered.ok() && !query.actor.empty() && !flags.print) {
@@ -90,24 +79,18 @@ absl::StatusOr<TypedPayloads> TypedPayloads::Ask(const Connection& node,
   return payloads;
 }
 
-bool TypedPayloads::IsText(const internal::JsonConverter& converter, std::string_view payload,
-                           bool typed) const {
-  // A message of Protocol Buffers may begin with white space or a quotation mark.
-  if (converter.format() == Format::kProtobuf) {
-    return payload.starts_with('{') ||
-           (BeginsLikeContainer(payload) &&
-            internal::ParseJson(payload, internal::JsonOptions().max_depth).ok());
+absl::StatusOr<bool> TypedPayloads::Converts(const internal::JsonConverter& converter,
+                                             std::string_view payload) const {
+  if (!described_ && payload.size() == 1 &&
+      absl::ascii_isdigit(static_cast<unsigned char>(payload[0]))) {
+    return absl::InvalidArgumentError(
+        "the node gives no schema, so a single digit is ambiguous: use --typed for the number, or "
+        "--raw for the character");
   }
-  if (converter.format() != Format::kMessagePack) return messagepack_ && BeginsLikeJson(payload);
-  if (!MayBeText(payload)) return false;
-  if (payload.size() == 1) {
-    using enum internal::ValueType::Kind;
-    const auto kind = converter.types().front().kind;
-    return kind == kString || kind == kBytes ||
-           (typed && absl::ascii_isdigit(static_cast<unsigned char>(payload[0])));
-  }
-  internal::MsgpackReader value(AsBytes(payload));
-  return value.Skip() != internal::MsgpackError::kOk || value.remaining() > 0;
+  if (converter.format() != Format::kMessagePack && converter.format() != Format::kProtobuf)
+    return false;
+  if (internal::IsUtf8(payload)) return true;
+  return absl::InvalidArgumentError("it is not text: use --raw for a payload that is encoded");
 }
 
 absl::StatusOr<Buffer> TypedPayloads::Encode(const internal::JsonConverter& converter,
@@ -163,15 +146,6 @@ int TypedPayloads::PrintSchemas() const {
   document["response"] = converters_.response.Describe(schemas);
   document["$defs"] = schemas.TakeDefinitions();
   return PrintJson(document) ? 0 : CantWrite();
-}
-
-bool MayBeText(std::string_view payload) {
-  const auto is_control = [](unsigned char c) {
-    return c < ' ' && c != '\t' && c != '\n' && c != '\r';
-  };
-  return BeginsLikeJson(payload) ||
-         (!internal::TrimJson(payload).empty() && internal::IsUtf8(payload) &&
-          std::none_of(payload.begin(), payload.end(), is_control));
 }
 
 boost::json::value AsJsonValue(const std::string& line) {

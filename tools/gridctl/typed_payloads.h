@@ -32,12 +32,14 @@ class TypedPayloads {
                                            const SchemaFlags& flags,
                                            std::chrono::milliseconds timeout);
 
-  // Whether `payload` is meant as JSON or text, because it is no encoded value of the handler's format. A
-  // single digit would be one, and counts as text only if a person has `typed` it.
-  bool IsJson(std::string_view payload, bool typed) const {
-    return IsText(converters_.request, payload, typed);
+  // Whether the handler's schema has `payload` converted. Without a schema, a lone digit is
+  // kInvalidArgument, because its byte is also another number in MessagePack.
+  absl::StatusOr<bool> ConvertsRequest(std::string_view payload) const {
+    return Converts(converters_.request, payload);
   }
-  bool IsJsonInput(std::string_view line) const { return IsText(converters_.input, line, true); }
+  absl::StatusOr<bool> ConvertsInput(std::string_view line) const {
+    return Converts(converters_.input, line);
+  }
 
   // Text that is not JSON is kInvalidArgument. A value that does not fit the schema is
   // kFailedPrecondition, and the message names the field.
@@ -52,17 +54,16 @@ class TypedPayloads {
   int PrintSchemas() const;
 
  private:
-  bool IsText(const internal::JsonConverter& converter, std::string_view payload, bool typed) const;
+  absl::StatusOr<bool> Converts(const internal::JsonConverter& converter,
+                                std::string_view payload) const;
   absl::StatusOr<Buffer> Encode(const internal::JsonConverter& converter,
                                 std::string_view text) const;
 
   bool canonical_ = false;
-  bool messagepack_ = false;  // as the node's list of handlers says
+  bool described_ = false;  // the node has responded to the query
   internal::SignatureJson converters_;
 };
 
-// Whether `payload` may be JSON or text for any handler, so that its schema is needed.
-bool MayBeText(std::string_view payload);
 // A line of DecodeResponse as a part of the output of --json.
 boost::json::value AsJsonValue(const std::string& line);
 

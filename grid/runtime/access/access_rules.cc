@@ -6,10 +6,14 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "grid/base/text.h"
+#include "grid/base/text_file.h"
+#include "handlers/internal/interceptor_chain.h"
+#include "handlers/internal/reserved_ids.h"
 
 namespace grid::internal {
 namespace {
@@ -109,8 +113,23 @@ absl::StatusOr<ParsedRules> ParseRuleText(const std::string& file, std::string_v
   return parsed;
 }
 
+absl::Status Authorizer::operator()(InterceptedCall& call) const {
+  const CallRoute& route = call.route();
+  absl::Status allowed = Check(call.peer(), route);
+  if (allowed.ok() || route.handler != reserved::kListHandlers) return allowed;
+  // The target of such a query is "ID/SUBROUTE".
+  const size_t slash = route.target.find('/');
+  int id = 0;
+  if (slash == std::string_view::npos ||
+      !absl::SimpleAtoi(Piece(route.target.substr(0, slash)), &id))
+    return allowed;
+  const CallRoute described = RouteOf(route.kind, HandlerId(id), route.target.substr(slash + 1));
+  return Check(call.peer(), described).ok() ? absl::OkStatus() : allowed;
+}
+
 absl::StatusOr<Authorizer> OpenRuleFile(AccessFileOptions options,
                                         AccessPolicy::Provable provable) {
+  options.file = AbsolutePath(options.file);
   const auto load = [path = options.file, provable](
                         const AccessPolicy*,
                         std::vector<std::string>& warnings) -> absl::StatusOr<AccessPolicy> {

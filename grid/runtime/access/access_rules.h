@@ -31,7 +31,8 @@ struct Authorizer {
   absl::Status Check(const Caller& caller, const CallRoute& route) const {
     return file != nullptr ? file->Content()->Check(caller, route) : fixed->Check(caller, route);
   }
-  absl::Status operator()(InterceptedCall& call) const { return Check(call.peer(), call.route()); }
+  // Also lets a caller query the schema of a handler that it may call.
+  absl::Status operator()(InterceptedCall& call) const;
 
   // One of them is null.
   std::shared_ptr<const AccessPolicy> fixed = nullptr;

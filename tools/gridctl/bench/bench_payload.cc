@@ -32,15 +32,12 @@ BenchPayload::BenchPayload(std::vector<std::string> texts, bool templates)
     : texts_(std::move(texts)),
       numbered_(templates && std::any_of(texts_.begin(), texts_.end(), HasNumber)) {}
 
-bool BenchPayload::LooksLikeJson() const {
-  return std::all_of(texts_.begin(), texts_.end(), MayBeText);
-}
-
 absl::Status BenchPayload::PackJson(TypedPayloads payloads) {
-  const auto is_json = [&](const std::string& text) {
-    return payloads.IsJson(numbered_ ? WithNumber(text, 0) : text, /*typed=*/true);
-  };
-  if (!std::all_of(texts_.begin(), texts_.end(), is_json)) return absl::OkStatus();
+  for (const std::string& text : texts_) {
+    const absl::StatusOr<bool> converts = payloads.ConvertsRequest(WithNumber(text, 0));
+    if (!converts.ok()) return internal::PayloadError("--payload", converts.status());
+    if (!*converts) return absl::OkStatus();
+  }
   for (std::string& text : texts_) {
     absl::StatusOr<std::string> packed =
         PackedJson(payloads, numbered_ ? WithNumber(text, 0) : text);

@@ -22,9 +22,7 @@ class BenchPayload {
   // Each text in its turn. In `templates` {n} stands for the number of the request, from 0.
   BenchPayload(std::vector<std::string> texts, bool templates);
 
-  // Whether each text begins as JSON does.
-  bool LooksLikeJson() const;
-  // From now on they are converted, if `payloads` take them for JSON. kInvalidArgument: one does not fit.
+  // From now on the texts are converted, if the handler has a schema. kInvalidArgument: one does not fit.
   absl::Status PackJson(TypedPayloads payloads);
 
   // Of the next request. `room` keeps a text that had to be put together. Thread-safe.

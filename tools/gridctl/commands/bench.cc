@@ -40,6 +40,7 @@ struct BenchFlags {
   int inflight = 1;
   double rate = 0;  // 0: none
   bool retry = false;
+  bool raw = false;
   size_t size = 512;
   std::optional<std::string> payload;
   std::string payload_file;
@@ -157,7 +158,9 @@ absl::Status CheckBench(const BenchFlags& flags) {
 
 // As `call` does.
 absl::Status PackIfTyped(BenchPayload& payload, Client& client, const BenchFlags& flags) {
-  if (!payload.LooksLikeJson()) return absl::OkStatus();
+  const bool given =
+      flags.payload.has_value() || !(flags.payload_file + flags.payload_lines).empty();
+  if (flags.raw || !given) return absl::OkStatus();
   absl::StatusOr<TypedPayloads> payloads = AskPayloads(client, flags.client, flags.handler, {});
   return payloads.ok() ? payload.PackJson(*std::move(payloads)) : payloads.status();
 }
@@ -245,6 +248,7 @@ void AddLoadOptions(CLI::App& command, BenchFlags* flags) {
       ->excludes(size)
       ->excludes(text)
       ->excludes(file);
+  command.add_flag("--raw", flags->raw, "send the payloads as they are");
   command.add_option("--capacity", flags->capacity, "capacity of a stream's handler, both ways")
       ->check(CLI::Range(1, 4096))
       ->capture_default_str();

@@ -108,13 +108,14 @@ int RunCall(CallFlags flags) {
       flags.handler.subroute.empty() ? static_cast<const Requester&>(peer) : subroute;
   const RequestOptions options = OptionsOf(**client, flags, *meta);
   const bool typed = flags.typed || flags.schema.canonical || flags.schema.print;
-  if (typed || MayBeText(flags.payload)) {
+  if (typed || (flags.has_payload && !flags.raw)) {
     const absl::StatusOr<TypedPayloads> payloads =
         AskPayloads(**client, flags.client, flags.handler, flags.schema);
     if (!payloads.ok()) return Fail(payloads.status());
     if (flags.schema.print) return payloads->PrintSchemas();
-    if (typed || payloads->IsJson(flags.payload, !flags.raw && flags.payload_file.empty()))
-      return CallTyped(to, flags, options, *payloads);
+    const absl::StatusOr<bool> converts = typed ? true : payloads->ConvertsRequest(flags.payload);
+    if (!converts.ok()) return Fail(internal::PayloadError("--payload", converts.status()));
+    if (*converts) return CallTyped(to, flags, options, *payloads);
   }
   const absl::StatusOr<Buffer> reply =
       to.Request(HandlerId{flags.handler.id},
@@ -137,13 +138,11 @@ void AddCall(CLI::App& app, Command* chosen) {
       command
           ->add_option("--payload-file", flags->payload_file, "file with the payload; - is stdin")
           ->excludes(payload);
-  CLI::Option* raw = command->add_flag("--raw", flags->raw,
-                                       "print the response's bytes without a trailing newline");
-  command
-      ->add_flag("--typed", flags->typed,
-                 "for a typed handler: convert the payload from JSON by its schema, and the "
-                 "response back; implied by a payload that is text")
-      ->excludes(raw);
+  CLI::Option* raw = command->add_flag(
+      "--raw", flags->raw,
+      "send the payload as it is, unless --typed is given, and print the response's bytes");
+  command->add_flag("--typed", flags->typed,
+                    "convert the payload from JSON, and the response back, also without a schema");
   AddSchemaFlags(*command, &flags->schema);
   command->get_option("--canonical")->excludes(raw);
   AddJsonFlag(*command, &flags->json, "print a JSON object: nil, size, payload_hex, text")

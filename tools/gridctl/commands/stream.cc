@@ -36,6 +36,7 @@ struct StreamFlags {
   bool has_payload = false;
   uint32_t capacity = 0;  // 0: not given
   bool typed = false;
+  bool raw = false;
   SchemaFlags schema;
   bool no_input = false;
   bool json = false;
@@ -70,9 +71,10 @@ absl::Status WriteLines(LineReader& lines, Stream& stream, const StreamFlags& fl
     const absl::StatusOr<bool> more = lines.Next(&line);
     if (!more.ok()) return refuse(more.status());
     if (!*more) break;
-    absl::StatusOr<Buffer> message = flags.typed || payloads.IsJsonInput(line)
-                                         ? payloads.EncodeInput(line)
-                                         : Buffer::CopyOf(line);
+    const absl::StatusOr<bool> converts =
+        flags.typed || flags.raw ? flags.typed : payloads.ConvertsInput(line);
+    if (!converts.ok()) return refuse(converts.status());
+    absl::StatusOr<Buffer> message = *converts ? payloads.EncodeInput(line) : Buffer::CopyOf(line);
     if (!message.ok()) return refuse(message.status());
     const absl::Status written = stream.WriteBlocking(*std::move(message));
     if (IsSafeToRetry(written) && !IsRemote(written)) return refuse(written);
@@ -128,7 +130,10 @@ int RunStream(StreamFlags flags) {
       AskPayloads(**client, flags.client, flags.handler, flags.schema);
   if (!payloads.ok()) return Fail(payloads.status());
   if (flags.schema.print) return payloads->PrintSchemas();
-  if (flags.has_payload && (flags.typed || payloads->IsJson(flags.payload, /*typed=*/true))) {
+  absl::StatusOr<bool> converts = flags.has_payload && !flags.raw;
+  if (*converts && !flags.typed) converts = payloads->ConvertsRequest(flags.payload);
+  if (!converts.ok()) return Fail(internal::PayloadError("--payload", converts.status()));
+  if (*converts) {
     const absl::StatusOr<Buffer> packed = payloads->EncodeRequest(flags.payload);
     if (!packed.ok()) return Fail(internal::PayloadError("--payload", packed.status()));
     flags.payload = AsText(packed->view());
@@ -170,6 +175,8 @@ void AddStream(CLI::App& app, Command* chosen) {
                     "for a typed handler: convert the payload and each line from JSON by "
                     "its schema, and each message back");
   AddSchemaFlags(*command, &flags->schema);
+  command->add_flag("--raw", flags->raw, "send the payload and the lines as they are")
+      ->excludes("--typed", "--canonical");
   command->add_flag("--no-input", flags->no_input, "do not read standard input");
   AddJsonFlag(*command, &flags->json,
               "each message as a JSON object: nil, size, payload_hex, text; with --typed: message");
