@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "absl/strings/str_cat.h"
 #include "grid/routing/rendezvous.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
@@ -110,15 +109,6 @@ void PeerSet::Assign(const std::vector<std::string>& hosts) {
   dropped.reserve(known.size());
   for (const auto& [host, member] : known) dropped.push_back(std::move(member->peer));
   ++version_;
-}
-
-void PeerSet::WarnIfMinority(size_t responses) const {
-  const size_t configured = configured_ != nullptr ? configured_->load() : 0;
-  if (2 * responses > configured || !core_->context().WarningIsDue("minority")) return;
-  core_->context().Log(LogLevel::kWarning,
-                       absl::StrCat("a quorum has succeeded with ", responses, " of ", configured,
-                                    " configured members, because Node::Group has only the live "
-                                    "ones; for a majority of all, set QuorumOptions::count"));
 }
 
 std::vector<std::string> PeerSet::Hosts() const {

@@ -133,12 +133,6 @@ class PeerSet {
   std::vector<std::string> Hosts() const;
   // Keeps `source`, which calls Assign, for as long as this set lives.
   void KeepSource(std::shared_ptr<void> source) { source_ = std::move(source); }
-  // For the set of all live members of a node, before its first use: the number of configured ones.
-  void SetConfigured(std::shared_ptr<const std::atomic<size_t>> count) {
-    configured_ = std::move(count);
-  }
-  // Logs a warning, at a limited rate, unless `responses` are a majority of the configured members.
-  void WarnIfMinority(size_t responses) const;
 
   // Here and in Pick, `path` is the subroute, or null. A null `view` stands for all peers.
   // For a host of the view that is not in the set, All returns a peer whose calls fail.
@@ -206,7 +200,6 @@ class PeerSet {
   PeerGroupStats stats_ ABSL_GUARDED_BY(mutex_);
 
   std::shared_ptr<void> source_;
-  std::shared_ptr<const std::atomic<size_t>> configured_;
 };
 
 }  // namespace grid::internal
