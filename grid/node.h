@@ -147,9 +147,8 @@ class Node {
   // Calls `function` for each message that is published to `topic` from now on (actor/publisher.h).
   // In `topic`, "*" matches one segment, and a final "**" any number; the first segment is literal.
   // `function` may take the message's topic as well, may be a coroutine, and must not block; see Hears in
-  // actor/subscriber.h. It skips other types that a Publisher sends to all subscribers. Beyond ten
-  // exceptions in a minute, it acknowledges the messages for which it throws, and logs and counts them.
-  // A consumer group's worker ends if it throws for eleven jobs in a row.
+  // actor/subscriber.h. It skips other types that a Publisher sends to all subscribers. An error or
+  // exception fails that publication, and the subscription continues.
   //
   // Blocks until the publishers know of the subscription (grid/docs/topics.md has the exceptions), and returns
   // the handle that stops it. Call it after Start, and not on one of the node's own threads.
