@@ -210,9 +210,15 @@ absl::StatusOr<std::string> ListenAddressOf(std::string_view name) {
 }
 
 std::string WithoutUserInfo(std::string_view text) {
+  // A query may have a token, as Consul's own URLs do.
+  if (const size_t query = text.find('?');
+      query != std::string_view::npos && text.find("://") < query &&
+      text.find('@', query) == std::string_view::npos &&
+      absl::StrContains(internal::Piece(text.substr(query)), "token="))
+    return WithoutUserInfo(text.substr(0, query)) + "?(hidden)";
   // Take the last @, because a password that was not percent-encoded may contain any character.
   const size_t at = text.rfind('@');
-  const bool is_path = text.starts_with('/') || text.find("unix:/") < text.find('@');
+  const bool is_path = text.find('/') < text.find(':') || text.find("unix:/") < text.find('@');
   if (at == std::string_view::npos || text.find(':') > at || is_path) return std::string(text);
   const size_t slashes = text.find("://");
   return absl::StrCat(internal::Piece(text.substr(0, slashes < at ? slashes + 3 : 0)), "(hidden)",

@@ -40,6 +40,13 @@ using Acceptor = asio::basic_socket_acceptor<tcp, Channel::executor_type>;
 // the processor that could free some.
 constexpr auto kAcceptPause = std::chrono::milliseconds(100);
 
+bool IsLoopback(const tcp::endpoint& endpoint) {
+  const asio::ip::address address = endpoint.address();
+  if (address.is_v6() && address.to_v6().is_v4_mapped())
+    return make_address_v4(asio::ip::v4_mapped, address.to_v6()).is_loopback();
+  return address.is_loopback();
+}
+
 // Listens on one address. Belongs to the first I/O thread, except for the handshakes.
 class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
  public:
@@ -89,7 +96,7 @@ class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
 
   bool is_loopback() const {
     error_code ignored;
-    return !file_.has_value() && acceptor_.local_endpoint(ignored).address().is_loopback();
+    return !file_.has_value() && IsLoopback(acceptor_.local_endpoint(ignored));
   }
 
   // One connection for each pass of the loop, in which all handshakes that have begun take their next step.
@@ -338,9 +345,7 @@ bool IsLocalAddress(const std::string& address) {
   if (!parsed.ok() || parsed->host.empty()) return false;
   asio::io_context io;
   const absl::StatusOr<std::vector<tcp::endpoint>> endpoints = Endpoints(*parsed, io);
-  return endpoints.ok() && std::ranges::all_of(*endpoints, [](const tcp::endpoint& endpoint) {
-           return endpoint.address().is_loopback();
-         });
+  return endpoints.ok() && std::ranges::all_of(*endpoints, IsLoopback);
 }
 
 }  // namespace grid::internal

@@ -17,6 +17,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "grid/admin/settings/command_line.h"
 #include "grid/base/env_file.h"
 #include "grid/base/text_file.h"
@@ -206,7 +207,12 @@ void AddContext(CLI::App& app, Command* chosen) {
   AddClientFlags(*command, &flags->client);
   // What is saved is what is typed.
   flags->settings = command->get_options();
-  for (CLI::Option* option : flags->settings) option->required(false)->envname("");
+  for (CLI::Option* option : flags->settings) {
+    option->required(false)->envname("");
+    // Accept an empty value, because it removes the setting from the context.
+    if (internal::IsProtection(absl::StrReplaceAll(option->get_single_name(), {{"-", "_"}})))
+      option->get_validator(0)->active(false);
+  }
   CLI::Option* name =
       command->add_option("NAME", flags->name, "name of the context")->check(CheckContextName);
   command->add_flag("--remove", flags->remove, "delete the context")->needs(name);

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <map>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -33,12 +34,13 @@ struct Swallowed {
 };
 
 // Finds a flag that has taken the next flag as its value, as when a shell variable is unset.
-Swallowed SwallowedFlag(const CLI::App& command) {
+Swallowed SwallowedFlag(const CLI::App& command, std::span<const char* const> arguments) {
   for (const CLI::Option* option : command.parse_order()) {
     for (const std::string& value : option->results()) {
       const std::string flag = value.substr(0, value.find('='));
       if (!option->nonpositional() || !flag.starts_with("--") ||
-          command.get_option_no_throw(flag) == nullptr) {
+          command.get_option_no_throw(flag) == nullptr ||
+          std::ranges::count(arguments, absl::StrCat(option->get_name(), "=", value)) > 0) {
         continue;
       }
       return {absl::StrCat(option->get_name(), " has taken the flag ", flag,
@@ -184,7 +186,7 @@ ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv) {
       app.exit(error);  // prints what was called for
       return ParseResult::Exit(0);
     }
-    std::string why = SwallowedFlag(Chosen(app)).why;
+    std::string why = SwallowedFlag(Chosen(app), {argv, argv + argc}).why;
     if (why.empty()) why = Unknown(app);
     if (why.empty()) {
       why = error.what();
@@ -192,7 +194,7 @@ ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv) {
     }
     return ParseResult::Refuse(app.get_name(), std::move(why));
   }
-  const Swallowed slip = SwallowedFlag(Chosen(app));
+  const Swallowed slip = SwallowedFlag(Chosen(app), {argv, argv + argc});
   if (slip.is_protection) return ParseResult::Refuse(app.get_name(), slip.why);
   if (!slip.why.empty()) PrintError(app.get_name(), "warning: " + slip.why);
   return ParseResult::Go();

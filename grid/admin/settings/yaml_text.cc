@@ -70,12 +70,19 @@ QuoteFault FaultOfQuote(std::string_view text, size_t at) {
   return closing == kNowhere ? QuoteFault::kNotClosed : QuoteFault::kNone;
 }
 
-// Names a no-break space, because an error that quotes it looks right.
+// Names a character that looks like one of YAML's, because the error is often in another line.
 std::string AdviceFor(std::string_view text) {
-  const size_t at = std::min(text.find("\u00A0"), text.find("\u202F"));
-  if (at == kNowhere) return "";
-  return absl::StrCat("; line ", std::ranges::count(text.substr(0, at), '\n') + 1,
-                      " has a no-break space");
+  constexpr std::pair<const char*, const char*> kLookalikes[] = {{"\u00A0", "no-break space"},
+                                                                 {"\u202F", "no-break space"},
+                                                                 {"\u2013 ", "typographic dash"},
+                                                                 {"\u2014 ", "typographic dash"}};
+  for (const auto& [character, name] : kLookalikes) {
+    const size_t at = text.find(character);
+    if (at == kNowhere) continue;
+    return absl::StrCat("; line ", std::ranges::count(text.substr(0, at), '\n') + 1, " has a ",
+                        name);
+  }
+  return "";
 }
 
 // YAML allows UTF-16 and UTF-32, and knows them by a byte order mark or by the zeros around the first

@@ -21,7 +21,16 @@ constexpr size_t kMaxBytes = size_t{64} << 10;
 // What is copied along unseen from web pages and word processors: no-break and zero-width spaces.
 constexpr absl::string_view kOddSpaces[] = {"\u00A0", "\u202F", "\u200B", "\uFEFF"};
 
-bool HasSpace(absl::string_view secret) {
+// Whether the line has white space, or is markup with at most a short word, as "[tokens]" and "---" are.
+bool LooksLikeText(absl::string_view secret) {
+  constexpr absl::string_view kMarkup = "[]{}<>:;/*-`";
+  constexpr size_t kLongestWord = 12;
+  absl::string_view word =
+      secret.substr(std::min(secret.find_first_not_of(kMarkup), secret.size()));
+  word = word.substr(0, word.find_last_not_of(kMarkup) + 1);
+  if (word.size() < secret.size() && word.size() <= kLongestWord &&
+      std::all_of(word.begin(), word.end(), absl::ascii_isalpha))
+    return true;
   return std::any_of(secret.begin(), secret.end(), absl::ascii_isspace) ||
          std::any_of(std::begin(kOddSpaces), std::end(kOddSpaces),
                      [&](absl::string_view space) { return absl::StrContains(secret, space); });
@@ -41,21 +50,21 @@ absl::string_view SecretIn(absl::string_view line) {
 absl::StatusOr<std::vector<std::string>> SecretsIn(const std::string& path,
                                                    const std::string& text) {
   std::vector<std::string> secrets;
-  size_t number = 0, first_with_space = 0;
+  size_t number = 0, first_text = 0;
   for (const absl::string_view line : absl::StrSplit(text, '\n')) {
     ++number;
     for (const absl::string_view part : absl::StrSplit(line, '\r')) {
       const absl::string_view secret = SecretIn(part);
       if (!secret.empty()) secrets.emplace_back(secret);
-      if (first_with_space == 0 && HasSpace(secret)) first_with_space = number;
+      if (first_text == 0 && LooksLikeText(secret)) first_text = number;
     }
   }
   // A lone passphrase is valid. Beside other lines, such a line is a heading that strangers can guess.
-  if (first_with_space == 0 || secrets.size() == 1) return secrets;
-  return absl::InvalidArgumentError(
-      absl::StrCat(path, ":", first_with_space,
-                   ": this line has white space, like a heading or a PEM file; write one secret "
-                   "on each line, and begin comments with #"));
+  if (first_text == 0 || secrets.size() == 1) return secrets;
+  return absl::InvalidArgumentError(absl::StrCat(
+      path, ":", first_text,
+      ": this line has white space or markup, like a heading or a PEM file; write one secret "
+      "on each line, and begin comments with #"));
 }
 
 }  // namespace

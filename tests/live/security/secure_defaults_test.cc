@@ -114,6 +114,7 @@ TEST_F(SecureDefaultsTest, GridnodeAndItsCheckRefuseAnOpenPort) {
     EXPECT_EQ(RunProgram(Arguments{kGridnode, "--check"} + open + more).status, 0);
     EXPECT_NE(StartNode(open + more), nullptr);
   }
+  EXPECT_EQ(RunProgram({kGridnode, "--check", "--local", "[::ffff:127.0.0.1]:7420"}).status, 0);
 }
 
 TEST_F(SecureDefaultsTest, AnUnsetVariableSwitchesNoProtectionOff) {
@@ -132,6 +133,14 @@ TEST_F(SecureDefaultsTest, AnUnsetVariableSwitchesNoProtectionOff) {
             2);
   EXPECT_THAT(RunProgram({kGridctl, "status", "--remote", names_.node, "--tls-ca", ""}).err,
               OneLineWith("--tls-ca: is empty"));
+  // These two are meant as they are written.
+  EXPECT_EQ(
+      RunProgram({kGridnode, "--check", "--local", names_.node, "--zone=--access-rules=r"}).status,
+      0);
+  EXPECT_EQ(RunProgram({"/usr/bin/env", "XDG_CONFIG_HOME=" + dir_.File(""), kGridctl, "context",
+                        "plain", "--remote", names_.node, "--tls-ca", ""})
+                .status,
+            0);
 }
 
 TEST_F(SecureDefaultsTest, MutualTlsNeedsItsOwnCa) {
@@ -235,9 +244,11 @@ TEST_F(SecureDefaultsTest, NoMessageQuotesThePasswordOfAUrl) {
       EXPECT_THAT(result.out + result.err, Not(HasSubstr("hunter2")));
     }
   }
+  EXPECT_EQ(WithoutUserInfo("consul://a:1/s?token=hunter2"), "consul://a:1/s?(hidden)");
   EXPECT_THAT(Manager({.client = true}).AddPeer("http://ann:hunter2@a").ToString(),
               Not(HasSubstr("hunter2")));
-  for (const char* kept : {"unix:///run/a@1.sock", "hosted:unix:/a@1", "/etc/a:b@c", "gridctl@a:1"})
+  for (const char* kept : {"unix:///run/a@1.sock", "hosted:unix:/a@1", "/etc/a:b@c", "gridctl@a:1",
+                           "a/b=owner:ann@example.com"})
     EXPECT_EQ(WithoutUserInfo(kept), kept);
 }
 

@@ -68,14 +68,18 @@ class FileAuthenticatorTest : public ::testing::Test {
   const std::shared_ptr<testing::CaptureLog> log_ = std::make_shared<testing::CaptureLog>(clock_);
 };
 
-TEST_F(FileAuthenticatorTest, WhiteSpaceInOneOfSeveralSecretsIsAnError) {
-  for (const char* text : {"\n-----BEGIN PRIVATE KEY-----\nMC4CAQAw\n-----END PRIVATE KEY-----\n",
-                           "new\nold # until May\n", "new\r\nour\ttokens\r\n", "a\nb\u00A0c\n"}) {
+TEST_F(FileAuthenticatorTest, WhiteSpaceOrMarkupInOneOfSeveralSecretsIsAnError) {
+  for (const char* text :
+       {"\n-----BEGIN PRIVATE KEY-----\nMC4CAQAw\n-----END PRIVATE KEY-----\n",
+        "new\nold # until May\n", "new\r\nour\ttokens\r\n", "a\nb\u00A0c\n", "\ntokens:\na\n",
+        "\n[tokens]\na\n", "\n//tokens\na\n", "\n---\na\n", "\n{\na\n}\n"}) {
     file_.Write(text);
     EXPECT_THAT(OpenStatus().ToString(), HasSubstr(file_.path() + ":2: this line has white space"));
   }
   file_.Write("#passphrase\ncorrect horse # battery\n");
   EXPECT_EQ(Shown(*Open()), "correct horse # battery");
+  file_.Write("//Zm9v8w==\n-x7\nold-token\n");
+  EXPECT_EQ(OpenStatus(), absl::OkStatus());
   file_.Write("#abc\n");
   EXPECT_THAT(OpenStatus().ToString(), HasSubstr("comments, which begin with #"));
 }

@@ -68,7 +68,8 @@ TEST(YamlText, SizeDepthAndAliasesHaveLimits) {
   EXPECT_EQ(Why(doubling), "f.yaml:14: too many values: the limit is 50000");
 }
 
-TEST(YamlText, ANoBreakSpaceIsNamed) {
+TEST(YamlText, ANoBreakSpaceOrATypographicDashIsNamed) {
+  EXPECT_EQ(Why("a: 1\nb: – c\n"), "f.yaml:1: wrong; line 2 has a typographic dash");
   EXPECT_EQ(Why("a: 1\nb: \u00A0c\n"), "f.yaml:1: wrong; line 2 has a no-break space");
 }
 
