@@ -4,7 +4,6 @@ import dataclasses
 
 import cases
 import loads
-import release
 from loads import ATTACHED, GRID, GRID_OVERLOAD, GRPC, IO, KIB, MIB, Case, echo, of_release, overload
 from results import Run, Spread, ratio, spread
 
