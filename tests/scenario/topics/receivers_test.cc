@@ -200,6 +200,26 @@ TEST_F(ReceiversTest, GroupAwaitsAnAwayWorkerOnceTheOthersHaveLeft) {
   EXPECT_EQ(fleet_.FirstError(), absl::OkStatus());
 }
 
+TEST_F(ReceiversTest, LargeGroupLosesNoJobWhileItsWorkersLeaveAndMove) {
+  constexpr int kWorkers = 100;
+  const auto name = [](int i) { return absl::StrCat("room/workers/", i); };
+  const Publisher jobs(client().To(Room(), Routing::OnePerNextSegment()));
+  std::vector<ActorHandle> workers;
+  for (int i = 0; i < kWorkers; ++i) workers.push_back(Start(name(i), Counts()));
+  for (int i = 0; i < kWorkers; ++i) Publish(jobs);
+  for (int i = 0; i < kWorkers; ++i) {
+    if (i % 2 == 0) workers[i].Stop(StopMode::kAfterQueue, asio::detached);
+    if (i % 2 == 1) Retire(name(i).c_str());
+    if (i + 1 < kWorkers) Publish(jobs);
+  }
+  fleet_.PublishBy(jobs, "room");  // waits for the last worker, which moves
+  fleet_.simulation.RunFor(seconds(1));
+  Start(name(kWorkers - 1), Counts(), kOtherHost);
+  fleet_.Finish();
+  EXPECT_EQ(fleet_.FirstError(), absl::OkStatus());
+  EXPECT_EQ(handled_, 2 * kWorkers);
+}
+
 TEST_F(ReceiversTest, RepublishPassesAJobOnAndKeepsAnyOtherFailure) {
   const auto fails =
       Hears(kLine, [](const std::string&) { return absl::DataLossError("no disk"); });

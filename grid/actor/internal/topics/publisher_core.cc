@@ -306,6 +306,7 @@ bool PublisherCore::UpdateAudience() {
   if (change == Audience::Change::kNone) return true;
   if (change == Audience::Change::kIncomplete) return false;
   const bool changed = change == Audience::Change::kRelisted;
+  const bool may_skip = changed && moving.empty() && MaySkipSubscribers();
   addressed_.clear();
   if (changed) {
     for (const CandidatePtr& target : *audience_.targets()) FollowReregistration(target);
@@ -316,9 +317,40 @@ bool PublisherCore::UpdateAudience() {
   // Another sender of this node may have found these closed before this publisher knew them.
   for (const CandidatePtr& target : moving) SubscriberOf(target);
   if (!changed) return true;
+  for (const SubscriberPtr& subscriber : addressed_) OnAddressed(subscriber);
+  skipped_passes_ = may_skip ? skipped_passes_ + 1 : 0;
+  if (may_skip) return true;
   UpdateVanished();
   RemoveIdleSubscribers();
   return true;
+}
+
+// While each group still has a listed worker, a pass over the other workers only removes idle queues.
+// Large groups share one pass among many changes, or each join would cost time for every worker.
+bool PublisherCore::MaySkipSubscribers() const {
+  constexpr size_t kSubscribersPerSkip = 32;
+  if (!vanished_.empty() || skipped_passes_ >= subscribers_.size() / kSubscribersPerSkip)
+    return false;
+  const Selector& selector = to_->selector();
+  const size_t segments = selector.under().has_value() ? selector.under()->size() + 1 : 0;
+  const auto is_alike = [&](const SubscriberPtr& before, const CandidatePtr& now) {
+    const Target& was = before->target->target;
+    if (before->by_name != nullptr || !audience_.InGroup(*now) ||
+        !audience_.InGroup(*before->target))
+      return was.name == now->target.name && was.epoch == now->target.epoch;
+    return GroupOf(was.name, segments) == GroupOf(now->target.name, segments);
+  };
+  return audience_.grouped() && std::ranges::equal(addressed_, *audience_.targets(), is_alike);
+}
+
+void PublisherCore::OnAddressed(const SubscriberPtr& subscriber) {
+  subscriber->presence.OnListed();
+  ReleaseSuccessor(*subscriber);  // it is listed again, so both get their own copies
+  if (!subscriber->queue.HasKept()) return;
+  subscriber->queue.SetKept(false);
+  subscriber->presence.OnReturned();
+  BeginNext(*subscriber);
+  MarkReady(subscriber);
 }
 
 void PublisherCore::UpdateVanished() {
@@ -329,13 +361,6 @@ void PublisherCore::UpdateVanished() {
   for (const SubscriberPtr& subscriber : addressed_) {
     if (audience_.InGroup(*subscriber->target))
       workers.emplace(GroupOf(subscriber->target->target.name, segments), nullptr);
-    subscriber->presence.OnListed();
-    ReleaseSuccessor(*subscriber);  // it is listed again, so both get their own copies
-    if (!subscriber->queue.HasKept()) continue;
-    subscriber->queue.SetKept(false);
-    subscriber->presence.OnReturned();
-    BeginNext(*subscriber);
-    MarkReady(subscriber);
   }
   const std::set<SubscriberPtr> addressed(addressed_.begin(), addressed_.end());
   vanished_.clear();

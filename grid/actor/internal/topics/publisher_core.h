@@ -77,6 +77,8 @@ class PublisherCore final : public StoppingPublisher,
   void Address();
   // False if the list of subscribers has become incomplete again.
   bool UpdateAudience();
+  bool MaySkipSubscribers() const;
+  void OnAddressed(const SubscriberPtr& subscriber);
   // Finds the subscribers that have left the audience, and may return.
   void UpdateVanished();
   // Puts the first unaddressed publication into the queues.
@@ -188,6 +190,7 @@ class PublisherCore final : public StoppingPublisher,
   Audience audience_{to_.get()};
   std::vector<SubscriberPtr> addressed_;  // in the order of the audience
   std::vector<SubscriberPtr> vanished_;   // at most max_targets
+  size_t skipped_passes_ = 0;             // see MaySkipSubscribers
   std::map<std::pair<Name, uint64_t>, SubscriberPtr> subscribers_;
   std::map<std::string, MemberPtr> members_;
   uint64_t last_slot_ = 0;
