@@ -5,10 +5,13 @@
 namespace grid::internal {
 
 void Stragglers::Add(const std::string& route, TimePoint now) {
-  constexpr std::chrono::seconds kRememberedFor{30};
+  // Keep the first record short, so that a single pause costs a healthy replica few objects.
+  constexpr std::chrono::seconds kFirstRecord{2}, kFurtherRecords{30};
   std::lock_guard lock(mutex_);
-  std::erase_if(expiries_, [now](const auto& entry) { return entry.second <= now; });
-  expiries_.try_emplace(route, now + kRememberedFor);
+  std::erase_if(expiries_,
+                [&](const auto& entry) { return entry.second + kFurtherRecords <= now; });
+  TimePoint& expiry = expiries_.try_emplace(route, now + kFirstRecord).first->second;
+  if (expiry <= now) expiry = now + kFurtherRecords;
   any_ = true;
 }
 

@@ -141,7 +141,10 @@ TEST_F(QuorumStreamTest, StragglerIsRememberedUntilItMakesProgress) {
     return took;
   };
   EXPECT_GE(upload(), seconds(2));
-  for (int i = 0; i < 5; ++i) EXPECT_LE(upload(), milliseconds(400));
+  EXPECT_LE(upload(), milliseconds(400));
+  cluster().RunFor(seconds(2));  // it may only have paused
+  EXPECT_GE(upload(), seconds(2));
+  for (int i = 0; i < 20; ++i) EXPECT_LE(upload(), milliseconds(400));
   cluster().RunFor(seconds(30));
   EXPECT_GE(upload(), seconds(2));
   disks_[2].fault = Fault::kNone;
