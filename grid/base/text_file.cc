@@ -44,8 +44,10 @@ absl::StatusOr<FileVersion> LookAtFile(const std::string& path) {
 
 std::string AbsolutePath(const std::string& path) {
   std::error_code error;
-  const std::filesystem::path absolute = std::filesystem::absolute(path, error);
-  return error || path.empty() ? path : absolute.string();
+  const std::filesystem::path directory = std::filesystem::current_path(error);
+  // Keep the path relative below a folder that is closed to this user, where no absolute path works.
+  const bool reachable = !error && std::filesystem::exists(directory, error);
+  return reachable && !path.empty() ? (directory / path).string() : path;
 }
 
 absl::StatusOr<TextFile> ReadTextFile(const std::string& path, size_t max_bytes) {

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/text_file.h"
 #include "handlers/internal/resources.h"
 
 namespace grid::internal {
@@ -160,8 +161,7 @@ absl::StatusOr<std::string> ReadFolderId(const std::string& folder) {
 }
 
 std::string NormalFolderPath(const std::string& folder) {
-  std::error_code ignored;
-  return (std::filesystem::absolute(folder, ignored) / "").lexically_normal().parent_path();
+  return (std::filesystem::path(AbsolutePath(folder)) / "").lexically_normal().parent_path();
 }
 
 std::map<std::string, StateFolder> StateFolders() {

@@ -58,14 +58,19 @@ absl::Status StoreFolder::CheckIsOwn() {
   const std::lock_guard lock(mutex_);
   if (inode != inode_) {
     const absl::StatusOr<std::string> id = ReadFolderId(path_);
-    if (!id.ok() || (*id != id_ && !unused_)) {
+    // A new volume has no id. Neither has a bare mount point, but that shares its parent's device.
+    struct stat parent = {};
+    const bool new_volume = absl::IsNotFound(id.status()) &&
+                            stat((path_ / "").parent_path().parent_path().c_str(), &parent) == 0 &&
+                            parent.st_dev != inode->first;
+    if (unused_ ? !id.ok() && !new_volume : !id.ok() || *id != id_) {
       return absl::UnavailableError(absl::StrCat(
           path_.string(),
           " is no longer the state folder that was opened: mount that one again, or restart this "
           "program to use the new one"));
     }
     inode_ = inode;
-    id_ = *id;
+    id_ = id.value_or("");
     spellings_.clear();
   }
   unused_ = false;

@@ -24,7 +24,7 @@ absl::Status FileError(const char* action, const std::filesystem::path& file, in
 
 class StoreFolder {
  public:
-  // `path` is absolute, and has passed OpenStateFolder.
+  // `path` has passed OpenStateFolder and AbsolutePath.
   explicit StoreFolder(std::filesystem::path path);
 
   // kUnavailable while the path leads to another folder, such as the bare mount point.

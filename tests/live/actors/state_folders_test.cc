@@ -150,6 +150,36 @@ TEST(StateFoldersTest, AnUnusedStoreTakesTheFolderThatIsMountedLate) {
   });
 }
 
+TEST(StateFoldersTest, AnUnusedStoreTakesAnEmptyVolume_ButNoBareMountPoint) {
+  InOwnProcess([](const std::string& folder) {
+    const auto store = *MakeFolderStateStore(folder);
+    fs::rename(folder, folder + ".shared");
+    fs::create_directory(folder);
+    Require(!Saves(*store, "r/k/a", "7"));
+    fs::remove(folder);
+    const test::TempDir volume("/dev/shm");
+    fs::create_directory_symlink(volume.File(""), folder);
+    Require(Saves(*store, "r/k/a", "7"));
+  });
+}
+
+TEST(StateFoldersTest, ARelativeFolderWorksBelowAClosedOne) {
+  InOwnProcess([](const std::string& folder) {
+    fs::create_directories(folder + "/run");
+    fs::permissions(folder + "/run", fs::perms::all);
+    fs::current_path(folder + "/run");
+    fs::permissions(folder, fs::perms::none);
+    const bool root = geteuid() == 0;
+    // Root of a user namespace may have no other user, and then nothing is closed to it.
+    const bool switched = root && seteuid(65534) == 0;
+    const absl::StatusOr<std::shared_ptr<StateStore>> store = MakeFolderStateStore("carts");
+    const bool saved = store.ok() && Saves(**store, "r/k/a", "7");
+    Require(!switched || seteuid(0) == 0);
+    fs::permissions(folder, fs::perms::owner_all);
+    Require(saved);
+  });
+}
+
 TEST(StateFoldersTest, AStoreKeepsItsFolderAfterChdir) {
   InOwnProcess([](const std::string& folder) {
     fs::create_directories(folder + "/run");
