@@ -19,7 +19,9 @@ constexpr size_t kChunkBytes = size_t{64} << 10;
 }  // namespace
 
 LineReader::LineReader(int fd, size_t limit)
-    : fd_(fd), limit_(limit), stop_fd_(eventfd(0, EFD_CLOEXEC)) {}
+    : fd_(fd), limit_(limit), stop_fd_(eventfd(0, EFD_CLOEXEC)) {
+  ended_ = stop_fd_ == fd_;  // the input was closed, so its number was free
+}
 
 LineReader::~LineReader() {
   if (stop_fd_ >= 0) close(stop_fd_);

@@ -87,6 +87,8 @@ absl::StatusOr<bool> TypedPayloads::Converts(const internal::JsonConverter& conv
         "the node gives no schema, so a single digit is ambiguous: use --typed for the number, or "
         "--raw for the character");
   }
+  if (payload.empty()) return false;  // the default value of any type
+  if (converter.is_empty()) return BeginsLikeContainer(payload);
   if (converter.format() != Format::kMessagePack && converter.format() != Format::kProtobuf)
     return false;
   if (internal::IsUtf8(payload)) return true;

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
+#include <map>
 #include <string>
 
 #include "grid/node.h"
@@ -16,6 +17,8 @@ namespace grid::live::payloads_test {
 using ::testing::HasSubstr;
 
 constexpr SingleHandler<int64_t, int64_t> kSame{HandlerId{11}}, kSecret{HandlerId{12}};
+constexpr SingleHandler<NoPayload, int64_t> kFive{HandlerId{14}};
+constexpr SingleHandler<std::map<std::string, int64_t>, int64_t> kCount{HandlerId{15}};
 constexpr StreamHandler<NoPayload, int64_t, int64_t> kEach{HandlerId{13}};
 
 class PayloadsTest : public ::testing::Test {
@@ -55,6 +58,17 @@ TEST_F(PayloadsTest, CallerGetsTheSchemaOfAHandlerThatItMayCall) {
   EXPECT_THAT(Run({"call", "11", "--payload-file", "-"}, encoded), HasSubstr("use --raw"));
   EXPECT_EQ(Run({"call", "11", "--payload-file", "-", "--raw"}, encoded), encoded);
   EXPECT_EQ(Run({"call", "11", "--payload", "4711", "--typed", "--raw"}), encoded);
+}
+
+TEST_F(PayloadsTest, EmptyPayloadsAreAccepted) {
+  Node node({.local = names_.node, .directory = "none"});
+  ASSERT_EQ(kFive.Register(node.manager(), [](const NoPayload&) { return int64_t{5}; }),
+            absl::OkStatus());
+  const auto count = [](const std::map<std::string, int64_t>& of) { return std::ssize(of); };
+  ASSERT_EQ(kCount.Register(node.manager(), count), absl::OkStatus());
+  ASSERT_EQ(node.Start(), absl::OkStatus());
+  EXPECT_EQ(Run({"call", "14", "--payload", "{}"}), "5\n");
+  EXPECT_EQ(Run({"call", "15", "--payload", ""}), Run({"call", "15"}));
 }
 
 TEST_F(PayloadsTest, WithoutASchemaNoNumberBecomesAnother) {
