@@ -9,6 +9,8 @@
 #include "grid/authenticator.h"
 #include "grid/base/host_url.h"
 #include "grid/node/manager_options.h"
+#include "grid/runtime/manager/manager_core.h"
+#include "grid/transport/listener.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::admin {
@@ -29,6 +31,18 @@ class WarningCollector final : public LogSink {
   std::mutex mutex_;
   std::vector<std::string> warnings_;
 };
+
+absl::Status CheckNode(NodeOptions options, const AdminOptions& admin, LogSink& log) {
+  Node node(std::move(options));
+  absl::Status status = node.Check();
+  if (status.ok() && !admin.address.empty() && admin.token_file.empty() &&
+      internal::CoreAccess::Of(node.manager())->context().credentials.AreRequired() &&
+      !internal::IsLocalAddress(admin.address)) {
+    log.Log(LogLevel::kWarning,
+            "the admin port is beyond loopback, so its console and status need --admin-token-file");
+  }
+  return status;
+}
 
 absl::Status CheckAdmin(const AdminOptions& admin, std::shared_ptr<LogSink> log) {
   const auto in = [](const char* option, const absl::Status& status) {
@@ -54,8 +68,9 @@ CheckResult CheckSettings(const SettingsSource& source) {
   options.manager.log = options.manager.audit_log = log;
   // A check binds no port.
   if (internal::WantsFreePort(options)) internal::SetOwnPort(&options, 1);
-  absl::Status error = Node(std::move(options)).Check();
-  error.Update(CheckAdmin(source.first.admin, log));
+  const AdminOptions& admin = source.first.admin;
+  absl::Status error = CheckNode(std::move(options), admin, *log);
+  error.Update(CheckAdmin(admin, log));
   if (error.ok() && source.program.check != nullptr) {
     error = internal::RunHandler([&] { return source.program.check(*log); });
   }

@@ -102,6 +102,17 @@ TEST_F(SecureDefaultsTest, ListeningBeyondLoopbackNeedsCredentials) {
   }
 }
 
+TEST_F(SecureDefaultsTest, CheckFindsAnAdminPortThatNeedsAToken) {
+  const auto warnings = [&](const Arguments& more) {
+    return RunProgram(Arguments{kGridnode, "--check", "--local", names_.node} + more).err;
+  };
+  const auto names_the_flag = ::testing::HasSubstr("--admin-token-file");
+  EXPECT_THAT(warnings(Token("t") + Arguments{"--admin", ":7421"}), names_the_flag);
+  EXPECT_THAT(warnings(Token("t") + Arguments{"--admin", "127.0.0.1:7421"}),
+              ::testing::Not(names_the_flag));
+  EXPECT_THAT(warnings({"--admin", ":7421"}), ::testing::Not(names_the_flag));
+}
+
 TEST_F(SecureDefaultsTest, GridnodeAndItsCheckRefuseAnOpenPort) {
   const Arguments open = {"--local", names_.node, "--listen", ":" + PortOf(names_.node)};
   for (const Arguments& more : {Arguments(), Arguments{"--check"}, Arguments{"--insecure=false"}}) {
