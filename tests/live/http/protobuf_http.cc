@@ -93,8 +93,10 @@ TEST_F(ProtobufCallsTest, ByGridctl) {
   EXPECT_EQ(wrong.status, 1);
   EXPECT_THAT(wrong.err, HasSubstr("size"));
   // The binary form of the field 4 begins with a quotation mark.
-  EXPECT_THAT(Gridctl({"call", "json.test.Records.Echo", "--payload", "\"\x01x", "--json"}).out,
-              HasSubstr("220178"));
+  const std::string encoded = "\"\x01x";
+  EXPECT_NE(Gridctl({"call", "json.test.Records.Echo", "--payload", encoded}).status, 0);
+  EXPECT_EQ(Gridctl({"call", "json.test.Records.Echo", "--payload", encoded, "--raw"}).out,
+            encoded);
 }
 
 }  // namespace

@@ -296,7 +296,7 @@ TEST_F(MisconfigurationTest, HabitsOfOtherToolsLeadToOurWords) {
       {{kGridnode, "-c", "node.yaml"}, 2, "use --config"},
       {{kGridnode, "--config", dir_.File("nested.yaml")}, 2, "tls-cert or tls-key"},
       {check + Arguments{"--token", "x"}, 2, "--token-file"},
-      {check + Arguments{"--token-file", "no-such-token"}, 2, "in the working directory /"},
+      {check + Arguments{"--token-file", "no-such-token"}, 2, "/no-such-token: No such file"},
       {check + Arguments{"--peer", "a:1,b:1"}, 2, "repeat the flag"},
       {check + Arguments{"--peer", "${HOST}:1"}, 2, "variables are not expanded"},
       {check + Arguments{"--mutual-tls", "--tls-ca", "ca.pem"}, 2, "its own value is missing"},

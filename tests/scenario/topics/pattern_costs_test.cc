@@ -140,13 +140,16 @@ TEST_F(PatternCostsTest, CrashedSubscriberGetsOneLimitAcrossTopicsAndIsNotEvicte
   }
 }
 
-TEST_F(PatternCostsTest, LimitAcrossTopicsAlsoTrimsABurstToAKilledActor) {
+TEST_F(PatternCostsTest, KilledActorHasUnsubscribed_SoABurstIsNotQueuedForIt) {
   Fleet fleet({});
   const Listener& listener = fleet.Subscribe({.filters = {kAllDevices}, .form = Form::kActor});
   MakePublishers(fleet, Slow::kWaitFor);
   listener.handle->Stop(StopMode::kKill, asio::detached);
   fleet.simulation.RunFor(seconds(1));
-  EXPECT_EQ(Flood(fleet, /*pause=*/{}), 19u);
+  EXPECT_EQ(Flood(fleet, /*pause=*/{}), kMessages);  // none is counted as missed
+  EXPECT_EQ(fleet.pending, 0);
+  EXPECT_EQ(fleet.FirstError(), absl::OkStatus());
+  EXPECT_EQ(listener.lines.size(), topics_.size());
 }
 
 TEST_F(PatternCostsTest, SubscriberOfASilentMemberGetsAllTopicsBacklogsAtItsReturn) {

@@ -179,18 +179,29 @@ class ModelRun : public Fleet {
     return !(lacks_leader && InFault(listener.confirmed) && InFault(line.begun));
   }
 
+  // A named actor of the stopped member could return, so its topics wait for it and then fail.
+  bool MeetsOneThatIsAway(const Line& line) const {
+    return line.completed > stop_begun_ &&
+           std::ranges::any_of(listeners, [&](const Listener& listener) {
+             return listener.form == Form::kActor && WasStopped(listener) &&
+                    listener.left == kNever && Reaches(line.topic, listener.filters[0]);
+           });
+  }
+
   void Check(const Line& line) {
     SCOPED_TRACE(
         absl::StrCat("a line of node ", line.node, " to ", line.topic, " at ", line.begun));
-    EXPECT_TRUE(line.status.ok() || (IsDenied(line) && absl::IsPermissionDenied(line.status)))
+    const bool away = MeetsOneThatIsAway(line);
+    EXPECT_TRUE(line.status.ok() || (IsDenied(line) && absl::IsPermissionDenied(line.status)) ||
+                (away && absl::IsUnavailable(line.status)))
         << line.status;
     // Denied lines are rejected one after another, each after the policy's three attempts and two pauses.
     const auto ahead = std::ranges::count_if(lines, [&](const Line& other) {
       return IsDenied(line) && IsDenied(other) && other.begun < line.begun &&
              line.begun < other.completed;
     });
-    EXPECT_LT(line.took,
-              seconds(4) + 40 * round_trip_ + ahead * (milliseconds(180) + 3 * round_trip_));
+    EXPECT_LT(line.took, seconds(4) + (away ? CallPolicy().hand_over : Duration(0)) +
+                             40 * round_trip_ + ahead * (milliseconds(180) + 3 * round_trip_));
   }
 
   void Check(const Listener& listener) {

@@ -177,7 +177,9 @@ class Mutator {
       out.pack_array(static_cast<uint32_t>(chosen.size()));
       for (const uint32_t i : chosen) Pack(object.via.array.ptr[i]);
     } else if (object.type == msgpack::type::BIN) {
-      out.pack(Text(object.via.bin.size));
+      // Mostly keep the length, because an array of bytes refuses any other.
+      const size_t size = object.via.bin.size;
+      out.pack(Rarely() ? Text(size) : std::string(size, static_cast<char>('a' + random_() % 26)));
     } else if (object.type == msgpack::type::STR && object.as<std::string>().starts_with('~')) {
       out.pack(Text(40));
     } else if (object.type == msgpack::type::POSITIVE_INTEGER && object.via.u64 >= 10) {

@@ -19,11 +19,14 @@ absl::StatusOr<To> Sent(const From& value) {
   Buffer bytes;
   EXPECT_TRUE(Encode(value, bytes).ok());
   EXPECT_EQ(bytes.text(), std::string_view(reference.data(), reference.size()));
-  To last{}, followed{};
+  To last{};
   const absl::Status status = Decode(bytes.view(), last);
-  EXPECT_EQ(Decode(AsBytes(std::string(bytes.text()) + std::string(32, 'x')), followed), status);
+  Buffer pair;
+  EXPECT_TRUE(Encode(std::pair(value, std::string(32, 'x')), pair).ok());
+  std::pair<To, std::string> followed;
+  EXPECT_EQ(Decode(pair.view(), followed).code(), status.code());
   if (!status.ok()) return status;
-  EXPECT_EQ(followed, last);
+  EXPECT_EQ(followed.first, last);
   return last;
 }
 

@@ -58,10 +58,11 @@ TEST(UnusualFields, AStructWithoutFieldsSkipsThoseOfALaterVersion) {
   EXPECT_TRUE(Sent<Empty>(Header()).ok());
 }
 
-TEST(UnusualFields, AShortStringFillsAByteArrayWithoutTheBytesBehindIt) {
+TEST(UnusualFields, AByteArrayTakesOnlyAStringOfItsLength) {
   using Digest = std::array<uint8_t, 4>;
-  EXPECT_EQ(Sent<std::vector<Digest>>(std::vector<std::string>{"a", "bcde"}).value(),
-            (std::vector<Digest>{{'a', 0, 0, 0}, {'b', 'c', 'd', 'e'}}));
+  EXPECT_EQ(Sent<std::vector<Digest>>(std::vector<std::string>{"bcde"}).value(),
+            (std::vector<Digest>{{'b', 'c', 'd', 'e'}}));
+  EXPECT_FALSE(Sent<std::vector<Digest>>(std::vector<std::string>{"a", "bcde"}).ok());
   EXPECT_FALSE(Sent<Digest>(std::string("abcde")).ok());
 }
 
