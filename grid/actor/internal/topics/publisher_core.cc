@@ -375,7 +375,10 @@ void PublisherCore::UpdateVanished() {
     if (expected && in_group) {
       // The watch may already know a listed worker, but the next publication would then go to neither.
       const auto [worker, added] = workers.try_emplace(GroupOf(key.first, segments), subscriber);
-      if (worker->second != nullptr && !IsAway(*worker->second) && IsAway(*subscriber))
+      // Prefer the worker that has gone last, because the wait for the others may have ended.
+      if (worker->second != nullptr && IsAway(*subscriber) &&
+          (!IsAway(*worker->second) ||
+           DepartureOf(*worker->second).at < DepartureOf(*subscriber).at))
         worker->second = subscriber;
       if (worker->second == subscriber) continue;
       if (!IsAway(*subscriber) && DepartureOf(*subscriber).at <= Now())
