@@ -11,8 +11,9 @@ namespace grid::internal {
 
 void ClusterMajority::Assign(std::vector<Seat> seats, bool has_list) {
   constexpr size_t kNamedAbsentees = 5;
+  const auto is_listed = [](const Seat& seat) { return seat.listed; };
   const auto listed = static_cast<size_t>(
-      std::ranges::stable_partition(seats, &Seat::listed).begin() - seats.begin());
+      std::stable_partition(seats.begin(), seats.end(), is_listed) - seats.begin());
   const size_t needed = seats.size() / 2 + 1, needed_listed = listed == 0 ? 0 : listed / 2 + 1;
   const Targets none{.rule = {needed, 0, needed - needed_listed}};
   Census census{none, none, ""};
