@@ -178,7 +178,8 @@ def test_mutual_tls_with_a_token_and_rules(tmp_path):
                   "--tls-key", tmp_path / "member-127.0.0.1.key", "--mutual-tls", "on",
                   "--token-file", tmp_path / "token", "--access-rules", tmp_path / "access.rules"):
         with grid.Client(address, token="a-token-for-this-test", **tls) as ann:
-            assert ann.call(ECHO, 1) == ann.call(78, 1) == 1
+            assert ann.call(ECHO, 1) == 1
+            assert ann.call(78, b"x") == b"x"
             with pytest.raises(grid.PermissionDenied, match="grid.Handler"):
                 ann.call("echo")
         with pytest.raises(grid.PermissionDenied):
