@@ -180,7 +180,7 @@ class Reader {
       const YAML::Node entry = value.IsScalar() ? value : value[i];
       if (!entry.IsScalar()) return file_.Wrong(at, key + ": not a list of values");
       values.push_back(entry.Scalar());
-      // The parser would read an empty text as true.
+      // Refuse an empty value, because the parser would read it as true.
       if (key == "insecure" && values.back().empty()) return file_.Wrong(at, key + ": is empty");
       if (!BeginsWithTypographicQuote(values.back())) continue;
       // Any text is valid for these, so a file of version 1 may have started with such a one.

@@ -80,7 +80,7 @@ absl::Status StoreFolder::CheckIsOwn() {
 absl::StatusOr<fs::path> StoreFolder::Of(const Name& name) {
   if (absl::Status own = CheckIsOwn(); !own.ok()) return own;
   const fs::path folder = path_ / name.text();
-  // This finds the file !id only where letter case is ignored.
+  // Test for !ID, because it matches the file !id only where letter case is ignored.
   if (std::error_code ignored; !fs::exists(path_ / "!ID", ignored)) return folder;
   const absl::StatusOr<bool> is_first = HasSpellingOf(name);
   if (!is_first.ok()) return is_first.status();

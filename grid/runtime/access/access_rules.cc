@@ -117,7 +117,7 @@ absl::Status Authorizer::operator()(InterceptedCall& call) const {
   const CallRoute& route = call.route();
   absl::Status allowed = Check(call.peer(), route);
   if (allowed.ok() || route.handler != reserved::kListHandlers) return allowed;
-  // The target of such a query is "ID/SUBROUTE".
+  // Check the handler in the target "ID/SUBROUTE", because its callers may read its schema.
   const size_t slash = route.target.find('/');
   int id = 0;
   if (slash == std::string_view::npos ||

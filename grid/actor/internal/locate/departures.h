@@ -23,8 +23,8 @@ struct Departure {
 
   uint64_t epoch = 0;  // of the latest holder of the name that has gone
   TimePoint at = TimePoint::max();
-  bool deliberate =
-      false;  // it was marked kUnsubscribed, or runs on without the selector's attributes
+  // It was marked kUnsubscribed, or runs on without the selector's attributes.
+  bool deliberate = false;
   // Its member was up and not stopping. A later holder that has had no publication gets no mark.
   bool orderly = false;
 };

@@ -373,7 +373,7 @@ void PublisherCore::UpdateVanished() {
     const bool in_group = audience_.InGroup(*subscriber->target) && subscriber->by_name == nullptr;
     if (!expected) subscriber->presence.OnLeft();
     if (expected && in_group) {
-      // The watch may already know a listed worker, but the next publication would then go to neither.
+      // Keep one departed worker for a group without a listed one, so that its jobs are queued.
       const auto [worker, added] = workers.try_emplace(GroupOf(key.first, segments), subscriber);
       // Prefer the worker that has gone last, because the wait for the others may have ended.
       if (worker->second != nullptr && IsAway(*subscriber) &&

@@ -44,7 +44,7 @@ bool HasUnsubscribed(const Candidate& target, const absl::Status& why, const Can
 Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy) const {
   if (!IsAbsent()) return Standing::kPresent;
   if (by_name != nullptr || *member->health != MemberHealth::kLeft) return Standing::kOverdue;
-  // The list lags behind a member's orderly stop, as when that member has led the directory.
+  // Excuse a function whose member has stopped, because the list may lag behind that stop.
   if (target->single_use) return Standing::kExcused;
   return progress + policy.hand_over <= now ? Standing::kOverdue : Standing::kAway;
 }
