@@ -72,7 +72,7 @@ def section(title: str, rows: tables.Table) -> list[str]:
 
 
 def peers_ahead(run: Run) -> list[str]:
-    """A peer is ahead in a row if it was better in the median round."""
+    """A peer is ahead in a row if it was better in every round. A range that includes 1 is noise."""
     ahead: dict[str, list[str]] = {}
     for row in (*cases.HEADLINE, *cases.BY_RATE.values()):
         for peer in row.peers:
@@ -80,7 +80,7 @@ def peers_ahead(run: Run) -> list[str]:
             if times is None:
                 continue
             found = ahead.setdefault(loads.PEER_TITLES[peer.system], [])
-            if times.median < 1 if row.figure.less_is_better else times.median > 1:
+            if times.high < 1 if row.figure.less_is_better else times.low > 1:
                 place = "" if row in cases.HEADLINE else ", in the plot of latency"
                 found.append(f"{row.title}{place}: {tables.with_range(times)} times grid's {row.figure.noun}")
     return [paragraph(f"- {title} is ahead in no row.") if not found else
