@@ -16,7 +16,9 @@ struct Fraction {
   uint64_t numerator, denominator;
 };
 
-// "Memory policy" in architecture.md shows how these add up.
+// The budget is max_buffered_bytes, and MemoryShare::Free defines the free memory. A window consists of
+// a base, which it keeps, and a growth. Idle windows cannot return their credit, so they may use up the
+// growth of all.
 constexpr Fraction kAllBacklogs{3, 4};  // of the budget
 constexpr Fraction kOneBacklog{2, 1};   // of the memory that is still free for backlogs
 constexpr Fraction kAllBases{1, 8};     // of the free memory, split evenly among the windows

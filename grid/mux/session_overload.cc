@@ -40,6 +40,15 @@ bool Session::WithinShare(Overdraft overdraft, size_t bytes, size_t own) const {
          needed <= pool_.Available();
 }
 
+// Refuses a payload if the budget is used up, or if the peer exceeds its share. Three exceptions keep
+// healthy calls working beside a hung handler:
+//
+//   - A route on which the peer holds few bytes still accepts payloads.
+//   - A light peer's payloads need less free memory, on a route that does not lag.
+//   - Stream messages with credit are accepted, and so are a peer's calls up to HeldBytes::small.
+//
+// The first two end at MemoryShare::AdmissionLimit. The third ends at twice the budget, which
+// BufferPool enforces.
 std::optional<Overdraft> Session::AdmitBytes(const HandlerEntry* route, Overdraft usual,
                                              size_t bytes, size_t own) const {
   const bool within = WithinShare(usual, bytes, own);

@@ -5,9 +5,6 @@
 #include <unistd.h>
 
 #include <boost/asio/awaitable.hpp>
-#include <boost/asio/bind_executor.hpp>
-#include <boost/asio/execution.hpp>
-#include <boost/asio/execution_context.hpp>
 #include <chrono>
 #include <deque>
 #include <functional>
@@ -18,7 +15,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/functional/any_invocable.h"
 #include "grid/manager.h"
 #include "grid/peer_group.h"
 #include "grid/quorum_stream.h"
@@ -29,6 +25,7 @@
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 #include "tests/live/own_address.h"
+#include "tools/examples/loop_bridge.h"
 
 namespace grid::manual_storage {
 namespace {
@@ -303,58 +300,6 @@ TEST(DownloadOverSockets, IdleTimeoutEndsOnlyAHungStream) {
   EXPECT_EQ(healthy.ResultsBlocking(count), absl::OkStatus());
   EXPECT_EQ(chunks, 20);
 }
-
-// [foreign-loop]
-class LoopBridge : public asio::execution_context {
- public:
-  // `wake` makes the loop call RunQueued, as uv_async_send does. It is called on any thread.
-  explicit LoopBridge(std::function<void()> wake) : wake_(std::move(wake)) {}
-
-  void Post(absl::AnyInvocable<void()> function) {
-    const std::lock_guard lock(mutex_);
-    queue_.push_back(std::move(function));
-    wake_();  // under the lock, so that the loop cannot run the function and close first
-  }
-  // Returns false if the queue was empty.
-  bool RunQueued() {
-    std::unique_lock lock(mutex_);
-    auto batch = std::exchange(queue_, {});
-    lock.unlock();
-    for (auto& function : batch) function();
-    return !batch.empty();
-  }
-
-  struct Executor {
-    asio::execution_context& query(asio::execution::context_t) const noexcept { return *bridge; }
-    static constexpr asio::execution::blocking_t::never_t query(
-        asio::execution::blocking_t) noexcept {
-      return {};
-    }
-    template <typename Function>
-    void execute(Function function) const {
-      bridge->Post(std::move(function));
-    }
-    bool operator==(const Executor&) const noexcept = default;
-
-    LoopBridge* bridge;
-  };
-  // Makes a completion run on the loop: kEcho.Call(peer, 1, {}, bridge.OnLoop(callback)).
-  template <typename Callback>
-  auto OnLoop(Callback callback) {
-    return asio::bind_executor(Executor{this}, std::move(callback));
-  }
-
- private:
-  const std::function<void()> wake_;
-  std::mutex mutex_;
-  std::vector<absl::AnyInvocable<void()>> queue_;
-};
-
-// The loop keeps running until `close_loop` is called, because handlers need it to finish.
-void ShutDown(grid::Manager& manager, LoopBridge& bridge, const std::function<void()>& close_loop) {
-  manager.Drain(5s, [&bridge, close_loop] { bridge.Post(close_loop); });
-}
-// [foreign-loop]
 
 TEST(ManualForeignLoop, RunsHandlersAndCompletionsUntilTheManagerHasStopped) {
   constexpr SingleHandler<int, int> kLoopEcho{HandlerId{2}};

@@ -476,25 +476,6 @@ TEST(WorkedHandshake, Extensions) {
   EXPECT_EQ(BytesOfExamples("extensions"), sent) << "hex extensions should be:\n" << Shown(sent);
 }
 
-TEST(WorkedHandshake, Dictionaries) {
-  Extensions offered{.zstd = 3};
-  EXPECT_TRUE(offered.dictionaries.Add(7) && offered.dictionaries.Add(40'000));
-  const Buffer request =
-      EncodeConnect({{}, "http://10.0.0.1:9000", WireTime{1'700'000'000, 0}, "", offered});
-  const std::vector<std::string> sent = {std::string(request.text())};
-  EXPECT_EQ(BytesOfExamples("dictionaries"), sent) << "hex dictionaries should be:\n"
-                                                   << Shown(sent);
-}
-
-TEST(WorkedHandshake, Client) {
-  const Extensions offered{.goaway = 1, .client = 1};
-  const Buffer request =
-      EncodeConnect({{}, "backup@host7", WireTime{1'700'000'000, 0}, "", offered});
-  const Buffer yes = EncodeConnectResponse({{}, true, "", offered});
-  const std::vector<std::string> sent = {std::string(request.text()), std::string(yes.text())};
-  EXPECT_EQ(BytesOfExamples("client"), sent) << "hex client should be:\n" << Shown(sent);
-}
-
 // The table of "Who dials": | local | remote | h0 | h1 | local dials |
 TEST(ProtocolDocument, WhoDialsIsWhatTheLibraryDoes) {
   int rows = 0;

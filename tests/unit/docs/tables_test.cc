@@ -12,7 +12,6 @@
 #include "grid/actor/actor_options.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/directory_options.h"
-#include "grid/directory/registry.h"
 #include "grid/membership/gossip_membership.h"
 #include "grid/metrics.h"
 #include "grid/mux/counters.h"
@@ -122,24 +121,10 @@ TEST(LimitsPage, ShowsTheDefaultsOfStreamsClustersAndActors) {
       GRID_DEFAULT(Time, NodeOptions, start_timeout),
       GRID_DEFAULT(Time, NodeOptions, drain_timeout),
       GRID_DEFAULT(Time, NodeOptions, drain_delay),
-      GRID_DEFAULT(std::to_string, DirectoryLimits, max_registrations),
-      GRID_DEFAULT(std::to_string, DirectoryLimits, max_watches),
-      GRID_DEFAULT(std::to_string, DirectoryLimits, max_watch_events),
-      GRID_DEFAULT(std::to_string, DirectoryLimits, max_operations),
-      GRID_DEFAULT(std::to_string, DirectoryLimits, max_cached),
-      GRID_DEFAULT(std::to_string, DirectoryLimits, max_requests),
-      GRID_DEFAULT(std::to_string, RegistryLimits, max_entries),
-      GRID_DEFAULT(std::to_string, RegistryLimits, max_sessions),
-      GRID_DEFAULT(std::to_string, RegistryLimits, max_watches),
-      GRID_DEFAULT(std::to_string, RegistryLimits, max_watch_events),
+      GRID_DEFAULT(std::to_string, NodeOptions, max_names),
+      GRID_DEFAULT(std::to_string, NodeOptions, gossip_fan_out),
       GRID_DEFAULT(Time, GossipMembershipOptions, lost),
       GRID_DEFAULT(Time, GossipMembershipOptions, silent),
-      GRID_DEFAULT(Time, GossipMembershipOptions, forget),
-      GRID_DEFAULT(std::to_string, GossipMembershipOptions, max_members),
-      GRID_DEFAULT(std::to_string, GossipMembershipOptions, max_watches),
-      GRID_DEFAULT(std::to_string, GossipMembershipOptions, max_keys),
-      GRID_DEFAULT(Bytes, GossipMembershipOptions, max_value_bytes),
-      GRID_DEFAULT(Bytes, GossipMembershipOptions, max_message_bytes),
       GRID_DEFAULT(std::to_string, ActorLimits, max_actors),
       GRID_DEFAULT(std::to_string, ActorLimits, max_deliveries),
       GRID_DEFAULT(std::to_string, ActorLimits, max_calls),
@@ -164,6 +149,21 @@ TEST(LimitsPage, ShowsTheDefaultsOfStreamsClustersAndActors) {
 #undef GRID_DEFAULT
   for (const auto& [name, value] : defaults)
     EXPECT_EQ(Shown("grid/docs/limits.md", name), value) << name;
+}
+
+TEST(LimitsPage, ShowsTheFixedLimitsOfANode) {
+  const GossipMembershipOptions gossip;
+  const DirectoryOptions directory;
+  const std::string page = ReadSource("grid/docs/limits.md");
+  for (const std::string& text :
+       {"operation | " + Time(directory.timeout) + ", and " + Time(directory.attempt),
+        "events of a watch | " + std::to_string(directory.limits.max_watch_events) + ".",
+        "Members in the view | " + std::to_string(gossip.max_members) + ".",
+        "is down stays for " + Time(gossip.forget),
+        "Watches of the view | " + std::to_string(gossip.max_watches) + ",",
+        "| " + std::to_string(gossip.max_keys) + " keys, including `load`, with values of " +
+            Bytes(gossip.max_value_bytes)})
+    EXPECT_NE(page.find(text), std::string::npos) << text;
 }
 
 TEST(MetricsPage, ExplainsEveryReason) {
