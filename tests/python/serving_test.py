@@ -149,7 +149,7 @@ def test_generators_serve_streams(member, caller):
     with caller.stream("add", 1) as upload:
         upload.write(2)
         assert upload.finish() == 3
-    with pytest.raises(grid.DataLoss), caller.stream("double") as both:
+    with pytest.raises(grid.DataLoss), caller.stream("double", 0) as both:
         both.write(4)
         assert next(both) == 8
 

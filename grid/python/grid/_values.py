@@ -2,11 +2,14 @@
 
 import functools
 import typing
+from collections.abc import Iterable
 from typing import Annotated, Any, Generic, NamedTuple, TypeVar
 
 import msgpack  # type: ignore
 
+from . import _native
 from ._errors import InvalidArgument
+from ._types import Mismatch, compile_check
 
 Request = TypeVar("Request")
 Response = TypeVar("Response")
@@ -22,14 +25,19 @@ class Attached(NamedTuple, Generic[Value]):
 
 
 class Form:
-    """The encoding of a payload of the type `kind`. The native module's body is a payload, or a pair with its data."""
+    """The encoding of a payload of the type `kind`. The native module's body is a payload, or a pair with its data.
 
-    def __init__(self, kind: Any = Any, attached: bool = False) -> None:
+    `limited` bounds the memory of a decoded value. It is for the payloads that other programs send unasked.
+    """
+
+    def __init__(self, kind: Any = Any, attached: bool = False, limited: bool = False) -> None:
         if (typing.get_origin(kind) or kind) is Attached:
             kind, attached = (typing.get_args(kind) or [Any])[0], True
         self._protobuf = kind if hasattr(kind, "FromString") else None
-        self._raw, self._attached = kind == Raw, attached
+        self._raw, self._attached, self._limited = kind == Raw, attached, limited
         self.shape = 0 if self._raw or self._protobuf else 1 + attached  # see TypesOf in native/serving.cc
+        # A payload that is declared as None is ignored, whatever it is.
+        self._check = compile_check(kind) if self.shape and kind not in (None, type(None)) else None
 
     def encode(self, value: Any) -> Any:
         return (self._pack(value.value), value.data) if type(value) is Attached else self._pack(value)
@@ -47,10 +55,17 @@ class Form:
             elif self._protobuf:
                 value = self._protobuf.FromString(payload)
             else:
-                value = _unpack(payload) if payload else None
+                value = self._unpack(payload, _native.scan(payload, self._limited)) if payload else None
+                if self._check is not None:
+                    self._check.verify(value)
+        except Mismatch as error:
+            raise InvalidArgument(f"payload{error.path:.500}: {error}") from None
         except Exception as error:
-            raise InvalidArgument(f"can't decode the payload: {error!r:.200}") from None
+            raise InvalidArgument(f"can't decode the payload: {error!s:.200}") from None
         return Attached(value, data) if data or self._attached else value
+
+    def _unpack(self, payload: bytes, has_container_key: bool) -> Any:
+        return unpack(payload, object_pairs_hook=dict_of) if has_container_key else unpack(payload)
 
     def _pack(self, value: Any) -> Any:
         if self._raw and (value is None or isinstance(value, (bytes, bytearray, memoryview))):
@@ -67,12 +82,23 @@ class Form:
 
 
 ANY = Form()
-_unpack = functools.partial(msgpack.unpackb, timestamp=3, strict_map_key=False, unicode_errors="surrogateescape")
+unpack = functools.partial(msgpack.unpackb, timestamp=3, strict_map_key=False, unicode_errors="surrogateescape")
+
+
+def dict_of(pairs: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
+    return {_hashable(key): value for key, value in pairs}
+
+
+def _hashable(key: Any) -> Any:
+    """An array becomes a tuple, and a map a tuple of pairs."""
+    if type(key) is dict:
+        key = list(key.items())
+    return tuple(map(_hashable, key)) if type(key) in (list, tuple) else key
 
 
 class Signature(NamedTuple):
     id: int
-    request: Form = ANY
+    request: Form = Form(limited=True)
     response: Form = ANY
     input: Form | None = None
 
@@ -98,7 +124,8 @@ class Handler(Generic[Request, Response]):
     def _signature(self) -> Signature:
         # Python sets __orig_class__ only after __init__.
         request, response = typing.get_args(getattr(self, "__orig_class__", None)) or (Any, Any)
-        return Signature(self.id, Form(request), Form(response), None if self._input is None else Form(self._input))
+        return Signature(self.id, Form(request, limited=True), Form(response),
+                         None if self._input is None else Form(self._input, limited=True))
 
 
 def message_type(message: Handler[Any, Any] | str) -> tuple[str, Signature]:
