@@ -1,19 +1,28 @@
 """Calls and streams to the handlers of a server."""
 
+import contextvars
 import functools
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, overload
 
 from . import _native
-from ._endpoint import Backend, Endpoint, plain, when_connected
+from ._endpoint import Backend, Endpoint, plain, until_connected, when_connected
 from ._errors import Unavailable
-from ._operations import Awaited, Operation, awaited, block, wait
-from ._schemas import find_handler
+from ._operations import Awaited, Handle, Operation, Result, awaited, block, wait
+from ._schemas import Servers
 from ._streams import AsyncStream, Opened, Stream
 from ._values import Handler, Request, Response, Signature
-from ._workers import deadline_of
+from ._workers import _current, deadline_of
 
 Metadata = Mapping[str, str] | None
+
+
+def metadata_of(own: Metadata) -> Any:
+    """The metadata of a call: that of the running handler, and its own entries."""
+    given = None if own is None else plain(own)
+    if (parent := _current.get()) is None or not isinstance(given, dict | None):
+        return given
+    return parent.metadata | (given or {})
 
 
 class Client(Endpoint):
@@ -62,27 +71,22 @@ class Client(Endpoint):
     def stream(self, handler: Any, request: object = None, *, timeout: float | None = None,
                subroute: str = "", metadata: Metadata = None) -> Stream[Any]:
         """Opens a stream with `request`. The timeout is for the whole stream, and by default there is none."""
-        return Stream(functools.partial(self._open, handler, request, deadline_of(timeout), subroute, metadata))
-
-    def _look_up(self, backend: Backend, handler: object, subroute: str, end: float) -> Operation[Signature]:
-        if isinstance(handler, Handler):
-            id = handler.id or (yield from find_handler(backend, self._host, handler.name, subroute, end)).id
-            return handler._signature._replace(id=id)
-        if not isinstance(handler, (str, int)) or isinstance(handler, bool):
-            raise TypeError(f"handler: expected a name, an id or a grid.Handler, not {type(handler).__name__}")
-        if not (handler if isinstance(handler, str) else 0 < handler <= 65535):
-            raise ValueError(f"handler: expected a name, or an id from 1 to 65535, not {handler!r}")
-        return (yield from find_handler(backend, self._host, handler, subroute, end))
+        return Stream(self._opening(handler, request, timeout, subroute, metadata))
 
     def _call(self, handler: object, request: object, timeout: float | None, subroute: str,
               metadata: Metadata) -> Operation[Any]:
-        end, backend = deadline_of(timeout), self._current()
+        end, backend, metadata = deadline_of(timeout), self._current(), metadata_of(metadata)
         if not backend.started:  # the usual call enters no further generator
             backend = yield from self._start(end)
-        signature = (handler._signature if type(handler) is Handler and handler.id
-                     else (yield from self._look_up(backend, handler, subroute, end)))
+        if not (isinstance(handler, Handler) and handler.id):
+            def send(to: Handle, found: Signature) -> Operation[Any]:
+                body = found.request.encode(request)
+                return found.response.decode((yield _native.attempt_request, to, found.id, body, end, metadata))
+
+            return (yield from _after_look_up(backend, handler, subroute, False, end, send))
+        signature = handler._signature
         step = (_native.request, backend.destination(self._host, subroute), signature.id,
-                signature.request.encode(request), end, None if metadata is None else plain(metadata))
+                signature.request.encode(request), end, metadata)
         try:
             return signature.response.decode((yield step))
         except Unavailable as error:
@@ -90,13 +94,37 @@ class Client(Endpoint):
                 raise
         return signature.response.decode((yield from when_connected(step, end)))
 
-    def _open(self, handler: object, request: object, end: float, subroute: str,
+    def _opening(self, handler: object, request: object, timeout: float | None, subroute: str,
+                 metadata: Metadata) -> Callable[[], Operation[Opened]]:
+        # A stream may outlive the running handler, so it does not inherit that deadline.
+        own_end = contextvars.Context().run(deadline_of, timeout)
+        return functools.partial(self._open, handler, request, own_end, subroute, metadata_of(metadata))
+
+    def _open(self, handler: object, request: object, own_end: float, subroute: str,
               metadata: Metadata) -> Operation[Opened]:
+        def send(to: Handle, signature: Signature, function: Any = _native.attempt_stream) -> Operation[Opened]:
+            native = yield (function, to, signature.id, signature.request.encode(request),
+                            signature.input is not None, own_end, metadata)
+            return Opened(native, signature.response.decode, signature.input, self)
+
+        end = min(own_end, deadline_of(None))
         backend = yield from self._start(end)
-        signature = yield from self._look_up(backend, handler, subroute, end)
-        step = (_native.open_stream, backend.destination(self._host, subroute), signature.id,
-                signature.request.encode(request), signature.input is not None, end, plain(metadata))
-        return Opened((yield from when_connected(step, end)), signature.response.decode, signature.input, self)
+        if not (isinstance(handler, Handler) and handler.id):
+            return (yield from _after_look_up(backend, handler, subroute, True, end, send))
+        attempt = functools.partial(send, backend.destination(self._host, subroute), handler._signature,
+                                    _native.open_stream)
+        return (yield from until_connected(attempt, end))
+
+
+def _after_look_up(backend: Backend, handler: Any, subroute: str, streams: bool, end: float,
+                   send: Callable[[Handle, Signature], Operation[Result]]) -> Operation[Result]:
+    if not isinstance(handler, (Handler, str, int)) or isinstance(handler, bool):
+        raise TypeError(f"handler: expected a name, an id or a grid.Handler, not {type(handler).__name__}")
+    if not (0 < handler <= 65535 if isinstance(handler, int) else handler):
+        raise ValueError(f"handler: expected a name, or an id from 1 to 65535, not {handler!r}")
+    servers: Servers = backend.servers or Servers(backend)
+    backend.servers = servers
+    return until_connected(lambda: servers.try_each(handler, subroute, streams, end, send), end)
 
 
 class AsyncClient:
@@ -131,5 +159,4 @@ class AsyncClient:
     def stream(self, handler: Any, request: object = None, *, timeout: float | None = None,
                subroute: str = "", metadata: Metadata = None) -> AsyncStream[Any]:
         """As Client.stream. The stream opens at `async with`, or at its first read or write."""
-        opening = functools.partial(self._blocking._open, handler, request, deadline_of(timeout), subroute, metadata)
-        return AsyncStream(opening)
+        return AsyncStream(self._blocking._opening(handler, request, timeout, subroute, metadata))

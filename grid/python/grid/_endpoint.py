@@ -1,18 +1,21 @@
 """The native node of a Client or a Node: its start, its log, its end, and its replacement after a fork."""
 
 import atexit
+import collections
 import contextlib
+import importlib
 import logging
 import math
 import os
+import sys
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
 from . import _native
 from ._errors import DeadlineExceeded, Error, FailedPrecondition, Unavailable
-from ._operations import EXPIRED, Handle, Operation, Result, Until, blocking
+from ._operations import EXPIRED, Handle, Operation, Result, Until, blocking, fork_hooks, notice_fork, take_events
 
 _CONNECT_SECONDS = 5.0
 _MAX_CACHED = 4096
@@ -27,8 +30,15 @@ class Process:
 
     def __init__(self) -> None:
         self.members: set[Endpoint] = set()  # they serve until they are closed, even if the program drops them
-        self.exiting = False
+        self.exiting = self._has_finalizer = False
         self._log_port: Handle = None
+
+    def keep(self, member: "Endpoint") -> None:
+        self.members.add(member)
+        if not self._has_finalizer and _skips_atexit():
+            # Precede the finalizers of queues and pools, which stop hooks may use.
+            importlib.import_module("multiprocessing.util").Finalize(None, _exit_after_threads, exitpriority=100)
+            self._has_finalizer = True
 
     def log_port(self) -> Handle:
         if self._log_port is None:
@@ -38,17 +48,19 @@ class Process:
 
     def _forward_log(self, port: Handle) -> None:
         # Python aborts if a daemon thread holds the lock of stderr at exit.
-        while (lines := _native.take_events(port, 3600)) is not None and not self.exiting:
-            for level, text, dropped in lines:
-                logger.log(level, "%s%s", text, f" ({dropped} earlier lines were dropped)" if dropped else "")
+        with contextlib.suppress(FailedPrecondition):  # under gevent this is a greenlet, which a fork copies
+            while (lines := take_events(port, 3600)) is not None and not self.exiting:
+                for level, text, dropped in lines:
+                    logger.log(level, "%s%s", text, f" ({dropped} earlier lines were dropped)" if dropped else "")
 
 
 process = Process()
-os.register_at_fork(after_in_child=lambda: globals().update(process=Process()))
+fork_hooks.append(lambda: globals().update(process=Process()))
 
 
 @atexit.register
 def _exit() -> None:
+    notice_fork()
     for member in list(process.members):
         with contextlib.suppress(Error, KeyboardInterrupt):
             member.close()
@@ -56,12 +68,32 @@ def _exit() -> None:
     _native.before_exit()
 
 
+def _skips_atexit() -> bool:
+    """Whether this is a forked child of multiprocessing."""
+    if (module := sys.modules.get("multiprocessing")) is None or module.parent_process() is None:
+        return False
+    return bool((getattr(module.current_process(), "_start_method", None) or module.get_start_method(True)) != "spawn")
+
+
+def _exit_after_threads() -> None:
+    getattr(threading, "_shutdown")()  # multiprocessing would join the threads only after its finalizers
+    _exit()
+
+
 def when_connected(step: tuple[Any, ...], end: float = math.inf) -> Operation[Any]:
-    """Repeats `step` while it finds no connection, for at most 5 s. Then raises the reason."""
+    """As until_connected, for one step."""
+    def attempt() -> Operation[Any]:
+        return (yield step)
+
+    return until_connected(attempt, end)
+
+
+def until_connected(attempt: Callable[[], Operation[Result]], end: float) -> Operation[Result]:
+    """Repeats `attempt` while it finds no connection, for at most 5 s. Then raises the reason."""
     pause, end = 0.001, min(end, time.monotonic() + _CONNECT_SECONDS)
     while True:
         try:
-            return (yield step)
+            return (yield from attempt())
         except Unavailable as error:
             if not error.safe_to_retry or time.monotonic() + 2 * pause > end:
                 raise
@@ -82,13 +114,15 @@ class Backend:
     """A native node, and its cache of destinations and signatures."""
 
     def __init__(self, options: dict[str, Any]) -> None:
+        notice_fork()
         self.node, self.name = _native.new_node(options, process.log_port())
         self.process, self.start_begun, self.started = process, False, False
-        self.cache: dict[tuple[object, ...], Any] = {}
+        self.servers: Any = None  # a client's Servers
+        self.cache: collections.OrderedDict[tuple[object, ...], Any] = collections.OrderedDict()
 
     def remember(self, key: tuple[object, ...], value: Result) -> Result:
         if len(self.cache) >= _MAX_CACHED:
-            self.cache.clear()
+            self.cache.popitem(last=False)
         self.cache[key] = value
         return value
 
@@ -116,6 +150,7 @@ class Endpoint:
     def _current(self) -> Backend:
         if self._backend is None:
             raise FailedPrecondition(f"the {type(self).__name__} is closed", "not-sent")
+        notice_fork()
         if self._backend.process is not process:
             if self._is_member:
                 raise FailedPrecondition("a member belongs to the process from before the fork", "not-sent")
@@ -141,7 +176,7 @@ class Endpoint:
             raise DeadlineExceeded("the timeout has passed while the node was starting", "not-sent")
         backend.started = True
         if self._is_member and self._backend is backend:
-            process.members.add(self)
+            process.keep(self)
         return backend
 
     @blocking

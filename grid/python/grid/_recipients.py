@@ -3,11 +3,12 @@
 from typing import Any, overload
 
 from . import _native
-from ._endpoint import Endpoint
+from ._client import metadata_of
+from ._endpoint import Backend, Endpoint
 from ._errors import Error, InvalidArgument
-from ._operations import Awaited, Operation, block, wait
+from ._operations import Awaited, Operation, block, in_order, wait
 from ._schemas import find_message
-from ._values import Handler, Request, Response, message_type
+from ._values import Handler, Request, Response, Signature, message_type
 from ._workers import deadline_of
 
 
@@ -43,13 +44,20 @@ class Recipients:
         """Calls all running actors. Returns the response or the grid.Error of each, by name."""
         return dict(block(self._deliver("gather", message, value, timeout)))
 
+    def _prepare(self, message: object, name: str, declared: Signature,
+                 end: float) -> Operation[tuple[Backend, Signature]]:
+        backend, (target, below, *_) = (yield from self._node._start(end)), self._selection
+        if not isinstance(message, str) or not isinstance(target, str):
+            return backend, declared
+        return backend, (yield from find_message(backend, target + "/0" if below else target, name, end))
+
     def _deliver(self, how: str, message: Any, value: object, timeout: float | None) -> Operation[Any]:
-        end, (name, signature), (target, below, *_) = deadline_of(timeout), message_type(message), self._selection
-        backend = yield from self._node._start(end)
+        end, (name, declared) = deadline_of(timeout), message_type(message)
+        # Later messages must not overtake one that waits for the start, or for its schema.
+        backend, signature = yield from in_order((self._node, str(self._selection[0])), end,
+                                                 self._prepare(message, name, declared, end))
         to = _native.recipients(backend.node, *self._selection, how == "gather", timeout is not None)
-        if isinstance(message, str):
-            signature = yield from find_message(backend, target + "/0" if below else target, name, end)
-        result = yield _native.deliver, to, how, name, signature.request.encode(value), end
+        result = yield _native.deliver, to, how, name, signature.request.encode(value), end, metadata_of(None)
         if how != "gather":
             return signature.response.decode(result) if how == "call" else None
         results = dict(result)

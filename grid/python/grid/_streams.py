@@ -1,16 +1,19 @@
 """Streams, for threads and for tasks."""
 
 import collections
+import math
 import time
 from collections.abc import Callable
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from . import _endpoint, _native
-from ._errors import Cancelled, FailedPrecondition
-from ._operations import Awaited, Handle, Operation, Until, block, wait
+from ._errors import Cancelled, DeadlineExceeded, FailedPrecondition
+from ._operations import EXPIRED, Awaited, Handle, Operation, Until, block, notice_fork, wait
 from ._values import Form
+from ._workers import deadline_of
 
 Item = TypeVar("Item", covariant=True)
+_WRITES_PER_WAIT = 64  # so that a writer lets other tasks run, and notices its handler's deadline
 
 
 class Opened(NamedTuple):
@@ -21,6 +24,16 @@ class Opened(NamedTuple):
     take: Callable[[Handle], list[Any]] = _native.take_messages
 
 
+def _within_handler(step: tuple[Any, ...]) -> Operation[Any]:
+    """Waits for `step` at most until the deadline of the running handler, which the stream itself may outlive."""
+    if (end := deadline_of(None)) == math.inf:
+        return (yield step)
+    # A handler that has returned no longer limits the tasks that it has left.
+    if end <= time.monotonic() or (result := (yield Until(end, step, lambda: deadline_of(None) == end))) is EXPIRED:
+        raise DeadlineExceeded("the deadline of the handler that uses this stream has passed", "maybe-executed")
+    return result
+
+
 class BaseStream(Generic[Item]):
     """An AsyncStream opens at its first use, because `aio.stream` is not awaited."""
 
@@ -29,6 +42,7 @@ class BaseStream(Generic[Item]):
         self._arrived: collections.deque[Any] = collections.deque()
         self._opened: Opened | None = None
         self._opening = self._send_closed = self._cancelled = False
+        self._writes = 0
         if isinstance(self, Stream):
             block(self._open())
 
@@ -55,18 +69,25 @@ class BaseStream(Generic[Item]):
         if self._process is not _endpoint.process:
             raise FailedPrecondition("a stream belongs to the process from before the fork", "not-sent")
         while not self._arrived:
-            if not (yield _native.await_messages, opened.native):
+            if not (yield from _within_handler((_native.await_messages, opened.native))):
                 return False
             self._arrived.extend(opened.take(opened.native))
         return True
 
-    def _write(self, value: object) -> Operation[None]:
-        opened = self._opened or (yield from self._open())
+    def _write(self, opened: Opened, value: object) -> Operation[None] | None:
+        """Queues the message at once if it can. Otherwise it returns the operation that sends it."""
         if opened.outgoing is None:
             raise FailedPrecondition("this stream takes no input; a grid.Handler needs input= for it", "not-sent")
+        body = opened.outgoing.encode(value)
+        self._writes += 1
+        if self._writes % _WRITES_PER_WAIT and not self._cancelled and _native.try_write(opened.native, body):
+            return None
+        return self._send(opened, body)
+
+    def _send(self, opened: Opened, body: object) -> Operation[None]:
         try:
-            yield _native.write, opened.native, opened.outgoing.encode(value)
-        except GeneratorExit:
+            yield from _within_handler((_native.write, opened.native, body))
+        except (GeneratorExit, DeadlineExceeded):
             self.cancel()  # the message may or may not have been sent
             raise
 
@@ -95,6 +116,7 @@ class BaseStream(Generic[Item]):
     def cancel(self) -> None:
         """Cancels the stream, unless it has ended. A reader then gets Cancelled."""
         self._cancelled = True
+        notice_fork()
         if self._opened is not None and self._process is _endpoint.process:
             _native.end_stream(self._opened.native, True)
 
@@ -104,7 +126,9 @@ class Stream(BaseStream[Item]):
 
     def write(self, value: object) -> None:
         """Sends a message. Waits while the other end does not keep up."""
-        block(self._write(value))
+        assert self._opened is not None
+        if sending := self._write(self._opened, value):
+            block(sending)
 
     def finish(self) -> Item:
         """Ends the input, and waits for the stream's end. Returns the last unread message, or None."""
@@ -128,9 +152,11 @@ class Stream(BaseStream[Item]):
 class AsyncStream(BaseStream[Item]):
     """A Stream for `async for` and `async with`. A cancelled read loses no message."""
 
-    def write(self, value: object) -> Awaited[None]:
+    async def write(self, value: object) -> None:
         """As Stream.write. Cancelling it cancels the stream."""
-        return wait(self._write(value))
+        opened: Opened = self._opened if self._opened is not None else await wait(self._open())
+        if sending := self._write(opened, value):
+            await wait(sending)
 
     def finish(self) -> Awaited[Item]:
         """As Stream.finish."""

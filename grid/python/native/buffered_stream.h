@@ -5,13 +5,18 @@
 
 #include "grid/python/native/port.h"
 
+#include "grid/runtime/link/stream_end.h"
 #include "handlers/stream.h"
 
 namespace grid::python {
 
 class BufferedStream : public Stream {
  public:
-  explicit BufferedStream(Stream stream) : Stream(std::move(stream)) {}
+  // `stream` must be that of a connection.
+  explicit BufferedStream(Stream stream) : BufferedStream(StreamEnd::Take(std::move(stream))) {}
+
+  // Queues a small message that has credit already. Otherwise it has no effect, and returns false.
+  bool TryWrite(BytesView message) { return end_.TryWriteAtOnce(message); }
 
   // Replies with the number of messages for Take, which is 0 at the end, or with the stream's error.
   void Await(ReplyTo reply) {
@@ -46,6 +51,8 @@ class BufferedStream : public Stream {
     std::optional<ReplyTo> reader;  // set while a read is pending, which then owns `messages`
     std::vector<Buffer> messages;
   };
+  explicit BufferedStream(const std::shared_ptr<StreamBackend>& end) : Stream(end), end_(*end) {}
+
   void AddArrived() {
     for (size_t bytes = 0; inbox_->messages.size() < kMaxBatch && bytes < kMaxBatchBytes;) {
       ReadResult read = ReadBlocking(Period(0));
@@ -55,6 +62,7 @@ class BufferedStream : public Stream {
     }
   }
 
+  StreamBackend& end_;
   const std::shared_ptr<Inbox> inbox_ = std::make_shared<Inbox>();
 };
 using StreamHandle = std::shared_ptr<BufferedStream>;

@@ -1,5 +1,7 @@
 // The caller's end of requests and streams.
 #include "grid/python/native/buffered_stream.h"
+
+#include "grid/python/native/attempts.h"
 #include "grid/python/native/owned_node.h"
 #include "serialization/metadata.h"
 
@@ -24,29 +26,52 @@ DestinationHandle NewDestination(const NodeHandle& node, const std::string& host
   return subroute.empty() ? handle_of(connection) : handle_of(connection.Subroute(subroute));
 }
 
-Metadata MetadataOf(const TextPairs& pairs) {
-  Metadata metadata;
-  for (const auto& [key, value] : pairs) Check(metadata.Add(key, value));
-  return metadata;
+using ServersHandle = std::shared_ptr<internal::PeerSet>;
+using AttemptsHandle = std::shared_ptr<Attempts>;
+
+ServersHandle NewServers(const NodeHandle& node) {
+  auto servers = std::make_shared<internal::PeerSet>(internal::CoreAccess::Of(node->manager()));
+  servers->Assign(Checked(node->Group()).Peers());
+  return servers;
 }
 
-CancelHandle Request(ReplyTo reply, const DestinationHandle& to, int id, const Body& request,
-                     Deadline deadline, const TextPairs& pairs) {
-  const Metadata metadata = MetadataOf(pairs);
+AttemptsHandle NewAttempts(const ServersHandle& servers, std::string subroute, int stream) {
+  return std::make_shared<Attempts>(servers, std::move(subroute), HandlerId{stream});
+}
+
+std::pair<std::string, int64_t> NextAttempt(const AttemptsHandle& of, bool missing) {
+  return of->Next(missing);
+}
+
+template <typename To, bool kIsQuery = false>
+CancelHandle Request(ReplyTo reply, const To& to, int id, const Body& request, Deadline deadline,
+                     const Metadata& metadata) {
   const CallControl control;
   const RequestOptions options{.metadata = metadata, .deadline = deadline, .parent = control};
-  request.attachment.len > 0
-      ? to->first->Request(HandlerId{id}, request.Copy(), options, std::move(reply))
-      : to->first->Request(HandlerId{id}, request.payload.view(), options, std::move(reply));
+  const auto send = [&](PayloadRef payload) {
+    if constexpr (std::is_same_v<To, AttemptsHandle>) {
+      to->Request(HandlerId{id}, payload, options, kIsQuery, std::move(reply));
+    } else {
+      to->first->StartRequest(HandlerId{id}, payload, options, ReplyHandler(std::move(reply)));
+    }
+  };
+  request.attachment.len > 0 ? send(request.Copy()) : send(request.payload.view());
   return control.cancellation;
 }
 
-void OpenStream(ReplyTo reply, const DestinationHandle& to, int id, const Borrowed& request,
-                bool has_input, Deadline deadline, const TextPairs& pairs) {
-  const Metadata metadata = MetadataOf(pairs);
+Attempts& StreamerOf(const AttemptsHandle& to) { return *to; }
+const Streamer& StreamerOf(const DestinationHandle& to) { return *to->second; }
+
+template <typename To>
+void OpenStream(ReplyTo reply, const To& to, int id, const Borrowed& request, bool has_input,
+                Deadline deadline, const Metadata& metadata) {
   const StreamOptions options{.has_input = has_input, .metadata = metadata, .deadline = deadline};
-  auto end = to->second->OpenStream(HandlerId{id}, request.view(), options);
+  auto end = StreamerOf(to).OpenStream(HandlerId{id}, request.view(), options);
   end.ok() ? reply(std::make_shared<BufferedStream>(*std::move(end))) : reply(end.status());
+}
+
+bool TryWriteMessage(const StreamHandle& to, const Body& value) {
+  return value.attachment.len == 0 && to->TryWrite(value.payload.view());
 }
 
 void WriteMessage(ReplyTo reply, const StreamHandle& to, const Body& value) {
@@ -58,10 +83,26 @@ void AwaitMessages(ReplyTo reply, const StreamHandle& from) { from->Await(std::m
 std::vector<Buffer> TakeMessages(const StreamHandle& from) { return from->Take(); }
 void EndStream(const StreamHandle& of, bool cancel) { cancel ? of->Cancel() : of->CloseSend(); }
 
+template <auto kRequest>
+bool ExportRequest(const char* name) {
+  return Export<kRequest>(name, "reply", "to", "handler", "request", "end", "metadata");
+}
+template <auto kOpen>
+bool ExportOpen(const char* name) {
+  return Export<kOpen>(name, "reply", "to", "id", "request", "input", "end", "metadata");
+}
+
 [[maybe_unused]] const bool kCallExports[] = {
     Export<NewDestination>("new_destination", "node", "host", "subroute"),
-    Export<Request>("request", "reply", "to", "handler", "request", "end", "metadata"),
-    Export<OpenStream>("open_stream", "reply", "to", "id", "request", "input", "end", "metadata"),
+    Export<NewServers>("new_servers", "node"),
+    Export<NewAttempts>("new_attempts", "servers", "subroute", "stream"),
+    Export<NextAttempt>("next_attempt", "attempts", "missing"),
+    ExportRequest<Request<DestinationHandle>>("request"),
+    ExportRequest<Request<AttemptsHandle>>("attempt_request"),
+    ExportRequest<Request<AttemptsHandle, true>>("attempt_query"),
+    ExportOpen<OpenStream<DestinationHandle>>("open_stream"),
+    ExportOpen<OpenStream<AttemptsHandle>>("attempt_stream"),
+    Export<TryWriteMessage>("try_write", "stream", "value"),
     Export<WriteMessage>("write", "reply", "stream", "value"),
     Export<AwaitMessages>("await_messages", "reply", "stream"),
     Export<TakeMessages>("take_messages", "stream"),

@@ -8,6 +8,8 @@
 #include <optional>
 #include <tuple>
 
+#include "serialization/metadata.h"
+
 namespace grid::python {
 
 using Period = std::chrono::milliseconds;
@@ -83,6 +85,11 @@ inline void Read(PyObject* object, Label label, TextPairs& out) {
     Read(key, label, out.emplace_back().first);
     Read(value, label, out.back().second);
   }
+}
+inline void Read(PyObject* object, Label label, Metadata& out) {
+  TextPairs pairs;
+  Read(object, label, pairs);
+  for (const auto& [key, value] : pairs) Check(out.Add(key, value));
 }
 inline void Read(PyObject* object, Label label, Borrowed& out) {
   const bool read = object == Py_None || PyObject_GetBuffer(object, &out, PyBUF_SIMPLE) == 0;

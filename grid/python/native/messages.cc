@@ -56,7 +56,7 @@ std::shared_ptr<Recipients> NewRecipients(const NodeHandle& node, const std::str
 
 CancelHandle Deliver(ReplyTo reply, const std::shared_ptr<Recipients>& recipients,
                      const std::string& how, const std::string& type, const Borrowed& value,
-                     Deadline deadline) {
+                     Deadline deadline, Metadata metadata) {
   const auto answered = [reply](const absl::StatusOr<Answer<Encoded>>& answer) {
     answer.ok() ? reply(Buffer::CopyOf(answer->value.incoming)) : reply(answer.status());
   };
@@ -68,7 +68,7 @@ CancelHandle Deliver(ReplyTo reply, const std::shared_ptr<Recipients>& recipient
     }
     results.status().ok() ? reply(std::move(by_name)) : reply(results.status());
   };
-  const CallControl control{deadline};
+  const CallControl control{deadline, std::move(metadata)};
   const Recipients to = recipients->With(control);
   if (how == "call") to.Call(TypeNamed(type), Encoded{value.view()}, answered);
   if (how == "send") to.Send(TypeNamed(type), Encoded{value.view()}, reply);
@@ -118,7 +118,7 @@ void ListNames(ReplyTo reply, const NodeHandle& node, const std::string& path) {
 
 [[maybe_unused]] const bool kMessageExports[] = {
     Export<NewRecipients>("recipients", "node", "name", "below", "key", "policy", "all", "timed"),
-    Export<Deliver>("deliver", "reply", "to", "how", "message", "value", "end"),
+    Export<Deliver>("deliver", "reply", "to", "how", "message", "value", "end", "metadata"),
     Export<Publish>("publish", "reply", "node", "topic", "message", "value"),
     Export<FindKind>("find_kind", "node", "name"),
     Export<StartActor>("start_actor", "reply", "node", "name", "parameters", "placement"),

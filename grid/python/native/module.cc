@@ -1,6 +1,8 @@
 // The module grid._native, and its functions for ports and nodes.
 #include "grid/python/native/owned_node.h"
 
+#include <pthread.h>
+
 #include <atomic>
 
 #include "grid/base/log.h"
@@ -22,7 +24,14 @@ constexpr std::pair<std::string_view, NodeOption::Field> kFurtherOptions[] = {
 
 std::atomic<int> nodes_in_destruction{0};
 
-PortHandle NewPort(std::optional<int> fd) { return std::make_shared<Port>(fd.value_or(-1)); }
+PortHandle NewPort(PyObject*) { return std::make_shared<Port>(); }
+
+int64_t DescriptorOf(const PortHandle& port) {
+  const int descriptor = port->Descriptor();
+  if (descriptor >= 0) return descriptor;
+  PyErr_SetFromErrno(PyExc_OSError);
+  throw PythonError();
+}
 
 std::vector<Event> TakeEvents(const PortHandle& port, Period limit) {
   if (limit.count() > 0 && port->size() == 0) {
@@ -91,7 +100,12 @@ std::pair<NodeHandle, std::string> NewNode(PyObject* given, PortHandle log_port)
 
 void RunNode(ReplyTo to, const NodeHandle& node, bool start) { node->Run(std::move(to), start); }
 void CancelCall(const CancelHandle& call) { call->Cancel(absl::CancelledError("cancelled")); }
-void SetErrorFactory(PyObject* factory) { make_error = Py_NewRef(factory); }
+
+// Keeps the first factory of the process, and returns that one.
+Event ShareErrorFactory(PyObject* factory) {
+  if (make_error == nullptr) make_error = Py_NewRef(factory);
+  return [] { return Py_NewRef(make_error); };
+}
 
 std::string Version() { return GRID_VERSION; }
 
@@ -99,6 +113,9 @@ void AfterFork() {
   ++fork_count;
   nodes_in_destruction = 0;
 }
+// Don't use Python's hooks, because servers such as uWSGI fork without them.
+[[maybe_unused]] const int kCountsForks = pthread_atfork(nullptr, nullptr, AfterFork);
+int64_t CountForks() { return fork_count; }
 
 // Lets destructors finish, which would otherwise race with those of static objects.
 void BeforeExit() {
@@ -107,14 +124,15 @@ void BeforeExit() {
 }
 
 [[maybe_unused]] const bool kModuleExports[] = {
-    Export<NewPort>("new_port", "eventfd"),
+    Export<NewPort>("new_port", "unused"),
+    Export<DescriptorOf>("descriptor", "port"),
     Export<TakeEvents>("take_events", "port", "limit"),
     Export<NewNode>("new_node", "options", "log"),
     Export<RunNode>("start_or_stop", "reply", "node", "start"),
     Export<CancelCall>("cancel", "call"),
-    Export<SetErrorFactory>("set_error_factory", "factory"),
+    Export<ShareErrorFactory>("share_error_factory", "factory"),
     Export<Version>("version"),
-    Export<AfterFork>("after_fork"),
+    Export<CountForks>("forks"),
     Export<BeforeExit>("before_exit")};
 
 }  // namespace

@@ -50,9 +50,12 @@ using CancelHandle = std::shared_ptr<Cancellation>;
 
 // The parent of a call (handlers/parent_call.h), by which Python limits and cancels it.
 struct CallControl {
-  Inheritance ForNestedCall() const { return {.deadline = deadline, .cancellation = cancellation}; }
+  Inheritance ForNestedCall() const {
+    return {.deadline = deadline, .meta = {.metadata = metadata}, .cancellation = cancellation};
+  }
 
   Deadline deadline = Deadline::max();
+  Metadata metadata = {};
   CancelHandle cancellation = std::make_shared<Cancellation>();
 };
 

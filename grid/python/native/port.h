@@ -16,8 +16,6 @@ namespace grid::python {
 
 class Port {
  public:
-  // A thread waits in Wait. An event loop passes an eventfd instead, which the port then owns.
-  explicit Port(int descriptor) : descriptor_(descriptor) {}
   ~Port() {
     if (descriptor_ >= 0) close(descriptor_);
   }
@@ -28,14 +26,22 @@ class Port {
     std::unique_lock lock(mutex_);
     events_.emplace_back([... kept = std::move(values)] { return TupleOf(kept...); });
     if (events_.size() > 1) return;  // the first event has woken the reader
+    const int descriptor = descriptor_;
     lock.unlock();
-    descriptor_ >= 0 ? static_cast<void>(eventfd_write(descriptor_, 1)) : filled_.notify_one();
+    if (descriptor >= 0) eventfd_write(descriptor, 1);
+    filled_.notify_one();
   }
   std::vector<Event> Take() {
     // Clear the signal first, so that a later event sets it again.
     if (eventfd_t signals = 0; descriptor_ >= 0) eventfd_read(descriptor_, &signals);
     const std::lock_guard lock(mutex_);
     return std::exchange(events_, {});
+  }
+  // An eventfd that is readable while there are events, for a reader that does not use Wait. -1 after an error.
+  int Descriptor() {
+    const std::lock_guard lock(mutex_);
+    if (descriptor_ < 0) descriptor_ = eventfd(events_.empty() ? 0 : 1, EFD_CLOEXEC | EFD_NONBLOCK);
+    return descriptor_;
   }
   void Wait(Period limit) {
     std::unique_lock lock(mutex_);
@@ -47,7 +53,7 @@ class Port {
   }
 
  private:
-  const int descriptor_;
+  int descriptor_ = -1;  // only the reader sets it
   std::mutex mutex_;
   std::condition_variable filled_;
   std::vector<Event> events_;

@@ -12,6 +12,7 @@
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/link/link.h"
 #include "grid/runtime/link/stream_end.h"
+#include "grid/runtime/manager/connection_pin.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
 #include "handlers/delivery.h"
@@ -178,7 +179,9 @@ DrainScope Peer::PeerDrain() const {
 std::shared_ptr<Link> Peer::Usable(bool of_library) const {
   const DrainScope drain = PeerDrain();
   const bool takes = drain == DrainScope::kNone || (drain == DrainScope::kProgram && of_library);
-  return takes ? links_.Current() : nullptr;
+  const std::shared_ptr<Link>& link = links_.Current();
+  return takes && link != nullptr && ConnectionPin::Allows(link->caller().connection) ? link
+                                                                                      : nullptr;
 }
 
 Link* Peer::LinkHere() const {

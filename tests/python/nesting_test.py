@@ -1,0 +1,139 @@
+"""The calls, messages and streams of a handler, and the order of messages."""
+import asyncio
+import time
+from collections.abc import AsyncIterator, Iterator
+from typing import Any
+
+import pytest
+
+import grid
+from grid import _native
+from programs import LIMIT, free_address, until
+
+TWO_WAY = grid.Handler[None, int](4, input=int)
+SHORT = 1.0
+
+
+class Log(grid.Actor):
+    def on_start(self) -> None:
+        self.lines: list[object] = []
+
+    @grid.on("append")
+    @grid.on("add")
+    def append(self, line: object) -> None:
+        self.lines.append(line)
+
+    @grid.on("read")
+    def read(self, _: None) -> object:
+        return self.lines
+
+    @grid.on("metadata")
+    def metadata(self, _: None) -> object:
+        return grid.context().metadata
+
+
+def test_nested_calls_streams_and_messages_inherit_the_metadata(member: grid.Node) -> None:
+    @member.handle(grid.Handler(1, "outer"))
+    def outer(_: None) -> object:
+        return [client.call("call", metadata={"b": "own"}), next(client.stream("stream")),
+                member.actor("a/log/1").call("metadata")]
+
+    @member.handle(grid.Handler(2, "stream"))
+    def stream(_: None) -> Iterator[object]:
+        yield grid.context().metadata
+
+    member.handle(grid.Handler(3, "call"))(lambda _: grid.context().metadata)
+    member.host("a/log", Log)
+    with member, grid.Client(member.name) as client:
+        given = {"a": "1", "b": "2"}
+        assert client.call("outer", metadata=given) == [{"a": "1", "b": "own"}, given, given]
+        assert client.call("call") == {}
+
+
+def test_a_stream_and_its_reader_outlive_the_deadline_of_their_handler(member: grid.Node, client: grid.Client) -> None:
+    kept: list[Any] = []
+
+    @member.handle(grid.Handler(1))
+    async def begin(_: None) -> None:
+        stream = await client.aio.stream(TWO_WAY).__aenter__()
+        kept[:] = stream, asyncio.ensure_future(anext(stream))
+        await asyncio.sleep(0)  # the read begins under this handler's deadline
+
+    @member.handle(grid.Handler(2))
+    async def resume(_: None) -> object:
+        await kept[0].write(7)
+        return await kept[1]
+
+    with member, grid.Client(member.name) as caller:
+        caller.call(grid.Handler(1))
+        caller.call(grid.Handler(1), timeout=SHORT)
+        deadline = time.monotonic() + SHORT
+        until(lambda: time.monotonic() > deadline + 0.1)
+        assert caller.call(grid.Handler(2)) == 7
+
+
+@pytest.mark.parametrize("use", ["read silence", "read a flood", "write"])
+def test_a_stream_releases_its_handler_at_the_deadline(member: grid.Node, use: str) -> None:
+    errors = []
+
+    @member.handle(grid.Handler(1, input=bytes))
+    async def other(floods: bool, _: object) -> AsyncIterator[int]:
+        while floods:
+            yield 1
+        await asyncio.Future()
+
+    @member.handle(grid.Handler(2))
+    def user(_: None) -> None:
+        try:
+            with client.stream(grid.Handler(1, input=bytes), use == "read a flood") as stream:
+                while True:
+                    stream.write(bytes(1000)) if use == "write" else next(stream)
+        except grid.Error as error:
+            errors.append(type(error))
+            raise
+
+    with member, grid.Client(member.name) as client:
+        with pytest.raises(grid.DeadlineExceeded):
+            client.call(grid.Handler(2), timeout=SHORT)
+        assert until(lambda: errors) == [grid.DeadlineExceeded]
+
+
+def test_small_writes_do_not_wait_for_the_io_thread(client: grid.Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    waits, write = [], _native.write
+    monkeypatch.setattr(_native, "write", lambda *arguments: (waits.append(1), write(*arguments))[1])  # type: ignore
+    with client.stream(TWO_WAY) as stream:
+        for number in range(500):
+            stream.write(number)
+            assert next(stream) == number
+    assert 0 < len(waits) < 100
+
+
+def test_the_first_messages_of_their_types_are_not_overtaken() -> None:
+    async def write(log: grid.Recipients) -> None:
+        sending = []
+        for number in range(300):
+            message: Any = ["append", grid.Handler(name="add"), "add"][number // 2 % 3]
+            sending.append(asyncio.create_task(log.aio.send(message, number)))
+            await asyncio.sleep(0)
+        await asyncio.gather(*sending)
+
+    member = grid.Node(local=free_address(), members=[])
+    member.host("a/log", Log)
+    with member:
+        for name in "a/log/1", "a/log/2", "a/log/3":
+            with grid.Node(members=[member.name], start_timeout=LIMIT) as cluster:
+                asyncio.run(write(cluster.actor(name)))
+                assert cluster.actor(name).call("read") == list(range(300))
+
+
+def test_a_blocking_message_does_not_wait_for_a_task_of_its_thread(member: grid.Node) -> None:
+    async def main(log: grid.Recipients) -> None:
+        first = asyncio.create_task(log.aio.send("append", 1))
+        await asyncio.sleep(0)
+        log.send("append", 2)
+        await first
+
+    member.host("a/log", Log)
+    with member:
+        asyncio.run(main(member.actor("a/log/1")))
+        assert sorted(member.actor("a/log/1").call("read")) == [1, 2]

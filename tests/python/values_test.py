@@ -1,0 +1,143 @@
+"""Declared types, multimaps, keys, and the memory of decoded values."""
+import datetime
+import enum
+import random
+import struct
+import tracemalloc
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Annotated, Any, Literal, NamedTuple, NewType, NotRequired, Optional, TypedDict
+
+import msgpack  # type: ignore
+import pytest
+
+import grid
+from grid._schemas import CheckedForm
+from grid._values import ANY, Form, unpack
+
+
+class Tree(TypedDict):
+    size: int
+    children: "NotRequired[list[Tree]]"
+    later: "NotRequired[OnlyForMypy]"  # type: ignore[name-defined]  # noqa: F821
+
+
+class Point(NamedTuple):
+    x: float
+    label: str = ""
+
+
+class Level(enum.IntEnum):
+    LOW = 1
+
+
+@pytest.mark.parametrize("kind, valid, invalid", [
+    (int, [21, True], ["21", 1.5, None]), (float, [1.5, 3], ["1"]), (bool, [False], [0]), (str, [""], [b""]),
+    (bytes, [b""], [""]), (None, [None, {}], []), (Any, [None, 1], []), (object, [1], []), ("Unknown", [1], []),
+    (datetime.datetime, [datetime.datetime.now(datetime.UTC)], [1]), (Optional[int], [None, 1], ["1"]),
+    (list[int] | list[str], [[1], ["a"]], [[1, "a"]]), (Literal["a", Level.LOW], ["a", 1], ["b", []]),
+    (list, [[1, "a"]], [{}]), (list[int], [[], [1]], [[1, "2"]]), (Sequence[str], [["a"], "ab"], [[1]]),
+    (tuple[int, str], [[1, "a"]], [[1], ["a", 1], [1, "a", 2]]), (tuple[int, ...], [[1, 2, 3]], [[1, "a"]]),
+    (dict, [{1: 2}], [[]]), (Mapping[str, int], [{"a": 1}], [{1: 1}, {"a": "1"}]),
+    (dict[tuple[int, int], str], [{(1, 2): "a"}], [{(1, "2"): "a"}]), (NewType("User", int), [1], ["1"]),
+    (Annotated[int, "note"], [1], ["1"]), (Level, [1, 2], ["LOW"]), (Point, [[1], [1, "a"]], [[], ["a"]]),
+    (Tree, [{"size": 1, "newer": 1, "later": 1, "children": [{"size": 2}]}], [{}, {"size": 1, "children": [{}]}])])
+def test_a_declared_type_is_checked(kind: Any, valid: list[object], invalid: list[object]) -> None:
+    form = Form(kind)
+    for value in valid:
+        assert form.decode(form.encode(value)) == value
+    for value in invalid:
+        with pytest.raises(grid.InvalidArgument, match="^payload"):
+            form.decode(form.encode(value))
+
+
+def test_requests_inputs_messages_and_responses_are_checked(member: grid.Node) -> None:
+    class Doubler(grid.Actor):
+        @grid.on(grid.Handler[int, int](name="double"))
+        def double(self, number: int) -> int:
+            return 2 * number
+
+    @member.handle(grid.Handler[None, int](2, "sum", input=int))
+    def add(_: None, numbers: Iterator[int]) -> Iterator[int]:
+        yield sum(numbers)
+
+    member.handle(grid.Handler[Tree, int](1, "size"))(lambda tree: tree["size"])
+    member.host("a/doubler", Doubler)
+    with member, grid.Client(member.name) as client:
+        with pytest.raises(grid.InvalidArgument, match=r"payload.children\[1\].size: expected int, not str"):
+            client.call("size", {"size": 1, "children": [{"size": 1}, {"size": "1"}]})
+        with pytest.raises(grid.InvalidArgument, match="expected str, not int"):
+            client.call(grid.Handler[Tree, str](1), {"size": 1})
+        with pytest.raises(grid.InvalidArgument, match="expected int"), client.stream("sum") as upload:
+            upload.write("1")
+        with pytest.raises(grid.InvalidArgument, match="expected int"):
+            member.actor("a/doubler/1").call("double", "21")
+
+
+def test_a_multimap_is_a_list_of_pairs() -> None:
+    def type_of(kind: int, *parts: int, fields: Sequence[str] = ()) -> dict[str, object]:
+        return dict(kind=kind, name="Reply", parts=list(parts), fields=list(fields))
+
+    # A struct with an optional list of multimaps, a map, and a variant of a string and a multimap.
+    form = CheckedForm([type_of(14, 1, 5, 6, fields=["all", "one", "either"]), type_of(10, 2), type_of(11, 3),
+                        type_of(13, 4, 4), type_of(6), type_of(12, 4, 4), type_of(16, 4, 3)], False)
+    pairs = [("a", "1"), ("a", "2")]
+    value, multimap = {"all": [pairs, []], "one": {"a": "1"}, "either": [1, pairs]}, b"\x82\xa1a\xa11\xa1a\xa12"
+    assert form.encode(value).count(multimap) == 2
+    assert form.decode(form.encode(value)) == value
+    assert form.decode(ANY.encode({"all": [{"a": "1"}], "newer": [{1: 2}]})) == {"all": [pairs[:1]], "newer": [{1: 2}]}
+    assert form.encode({"all": [{"a": "1"}]}) == form.encode({"all": [[["a", "1"]]]})
+    with pytest.raises(grid.InvalidArgument, match="list of pairs"):
+        form.encode({"all": [["ab"]]})
+
+
+def test_tuples_are_keys(client: grid.Client) -> None:
+    value = [{(1, ("a", 2)): [3], "plain": {(): {4: 5}}}]
+    assert client.call(grid.Handler[Any, Any](78), value) == value
+
+
+@pytest.mark.parametrize("row", [b"\x80", b"\x90", b"\x81\x00\x00", b"\x91\x90", b"\xd4\x01\x00"])
+def test_a_request_that_would_take_far_more_memory_than_its_size_is_refused(member: grid.Node, row: bytes) -> None:
+    member.handle(grid.Handler[Any, int](1))(len)
+    rows = 16_000_000 // len(row)
+    with member, pytest.raises(grid.InvalidArgument, match="MiB of memory"):
+        grid.Client(member.name).call(grid.Handler[grid.Raw, int](1), struct.pack(">BI", 0xdd, rows) + row * rows)
+
+
+def test_large_values_of_ordinary_density_arrive(member: grid.Node) -> None:
+    member.handle(grid.Handler[list[Any], int](1))(len)
+    with member, grid.Client(member.name) as client:
+        for value in [0.5] * 2_000_000, [bytes(50 << 20)], [{"id": 70_000, "name": "abc"}] * 1_000_000:
+            assert client.call(1, value) == len(value)
+
+
+@pytest.mark.parametrize("end", [b"", b"\xc1", b"\xd4\xfe\x00", b"\xd4\xff\x00", b"\xd7\xff" + b"\xff" * 8,
+                                 b"\xc7\x0c\xff" + bytes(4) + b"\x7f" * 8, b"\x91" * 2000 + b"\x00", b"\x00\x00"])
+def test_a_malformed_payload_leaves_no_memory(end: bytes) -> None:
+    payload = b"\x92\x92" + msgpack.packb(bytes(1 << 20)) + b"\x00" + end
+    tracemalloc.start()
+    try:
+        for _ in range(10):
+            with pytest.raises(grid.InvalidArgument):
+                ANY.decode(payload)
+        assert tracemalloc.get_traced_memory()[0] < 1 << 20
+    finally:
+        tracemalloc.stop()
+
+
+def test_the_scan_accepts_the_same_payloads_as_msgpack() -> None:
+    draw = random.Random(1)
+    whole = ANY.encode([{"a": [1.5, -40, 2**40, None]}, b"xy", "text" * 9, msgpack.ExtType(1, b"abc"),
+                        datetime.datetime(1900, 1, 1, tzinfo=datetime.UTC), msgpack.Timestamp(5, 5000)])
+    for _ in range(20_000):
+        payload = bytearray(whole)
+        payload[draw.randrange(len(whole))] = draw.randrange(256)
+        try:
+            msgpack.unpackb(payload, raw=True, strict_map_key=False)  # only this form checks nanoseconds
+            expected = repr(unpack(payload))
+        except TypeError:  # a container as a key
+            continue
+        except (ValueError, OverflowError):
+            with pytest.raises(ValueError):
+                grid._native.scan(payload, False)
+        else:
+            assert repr(ANY.decode(bytes(payload))) == expected
