@@ -359,7 +359,7 @@ void NodeParts::HoldMarkers() {
   }
   for (const auto& [name, marker] : former) {
     if (!markers_.contains(name) && *marker.held)
-      ReleaseAsUnsubscribed(std::move(*marker.held), [](const absl::Status&) {});
+      MarkAndRelease(std::move(*marker.held), /*unsubscribed=*/true, [](const absl::Status&) {});
   }
 }
 

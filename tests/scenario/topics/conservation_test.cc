@@ -393,5 +393,12 @@ TEST(SimulationTest, PublicationsAreHandledOrReported) {
   RunAllSeeds<Program>(kSanitized ? 4 : 24);
 }
 
+// These seeds reach rare orders of events: a lost lease of the publisher's own node, a stale list after
+// a failover, a group's former workers, and a client that misses the beginning of a member's stop.
+TEST(SimulationTest, PublicationsSurviveRareOrdersOfEvents) {
+  for (const uint64_t seed : {128u, 415u, 429u, 574u})
+    EXPECT_EQ(Program(seed).Go(), std::vector<std::string>()) << "seed " << seed;
+}
+
 }  // namespace
 }  // namespace grid::conservation

@@ -25,13 +25,26 @@ class ReceiversTest : public ::testing::Test {
   ActorSystem& client() { return fleet_.simulation.actors(kClient); }
 
   ActorHandle Start(const std::string& name, ActorFactory factory, int node = kHost,
-                    const char* tier = "gold") {
+                    const char* tier = "gold", Holding holding = Holding::kExclusive) {
     std::optional<ActorHandle> handle;
     fleet_.simulation.actors(node).Start(
-        *Name::Parse(name), std::move(factory), {.attributes = {{"tier", tier}}},
+        *Name::Parse(name), std::move(factory),
+        {.holding = holding, .attributes = {{"tier", tier}}},
         [&](const absl::StatusOr<ActorHandle>& started) { handle = started.value(); });
     fleet_.simulation.RunFor(seconds(1));
     return handle.value();
+  }
+  // The start fails after a second.
+  void StartAndFail(const char* name) {
+    class Refuses final : public Actor {
+      asio::awaitable<absl::Status> OnStart(ActorContext&) override {
+        (void)co_await Sleep(seconds(1));
+        co_return absl::UnavailableError("no database");
+      }
+    };
+    fleet_.simulation.actors(kOtherHost)
+        .Start(
+            *Name::Parse(name), [] { return std::make_unique<Refuses>(); }, {}, [](const auto&) {});
   }
   ActorFactory Counts(Duration work = {}) {
     return Hears(kLine, [this, work](const std::string&) -> asio::awaitable<void> {
@@ -39,9 +52,9 @@ class ReceiversTest : public ::testing::Test {
       ++handled_;
     });
   }
-  void Retire(const char* name, int node = kHost) {
+  void Retire(const char* name, int node = kHost, uint64_t epoch = 0) {
     fleet_.simulation.actors(node).host().RetireActor(
-        *Name::Parse(name), 0, Completion<absl::Status>([](const absl::Status&) {}));
+        *Name::Parse(name), epoch, Completion<absl::Status>([](const absl::Status&) {}));
     fleet_.simulation.RunFor(seconds(2));
   }
   const Line& Publish(const Publisher& publisher) {
@@ -118,30 +131,69 @@ TEST_F(ReceiversTest, QuietPublisherKnowsWhyANameHasGoneAfterItsMemberHasGoneToo
 
 TEST_F(ReceiversTest, QuietPublisherFollowsANameThatMovesAndThenLeaves) {
   Start("room/moves/1", Counts());
-  const Publisher room = client().Topic("room");
+  const Publisher room = client().Topic("room"),
+                  beside = fleet_.simulation.actors(kOtherHost).Topic("room");
   Publish(room);
+  Publish(beside);
   Retire("room/moves/1");
   Start("room/moves/1", Counts(), kOtherHost).Stop(StopMode::kAfterQueue, asio::detached);
   fleet_.simulation.RunFor(seconds(2));
   EXPECT_EQ(Publish(room).status, absl::OkStatus());
+  EXPECT_EQ(Publish(beside).status, absl::OkStatus());
+}
+
+TEST_F(ReceiversTest, QuietPublisherStillExpectsANameWhoseLaterHolderMovesOrFails) {
+  Start("room/moves/1", Counts());
+  Start("room/fails/1", Counts());
+  const Publisher room = client().Topic("room");
+  Publish(room);
+  Retire("room/moves/1");
+  Retire("room/fails/1");
+  Start("room/moves/1", Counts(), kOtherHost);
+  StartAndFail("room/fails/1");
+  Retire("room/moves/1", kOtherHost);
+  EXPECT_EQ(Report(room).failed.size(), 2u);
+}
+
+TEST_F(ReceiversTest, SharedNameHasOneReceiverUnlessItsHoldersHaveRunTogether) {
+  class Lingers final : public Actor {
+   public:
+    explicit Lingers(int& handled) {
+      On(kLine, [&handled](const std::string&, ActorContext&) {
+        ++handled;
+        return absl::OkStatus();
+      });
+      BeforeStop([](ActorContext&) { return Sleep(seconds(5)); });
+    }
+  };
+  const auto start = [&](const char* name) {
+    return Start(
+               name, [this] { return std::make_unique<Lingers>(handled_); }, kHost, "gold",
+               Holding::kShared)
+        .target()
+        .epoch;
+  };
+  const Publisher room = client().Topic("room");
+  const uint64_t replaced = start("room/replaced/1"), twin = start("room/twins/1");
+  start("room/twins/1");
+  Publish(room);
+  Retire("room/twins/1", kHost, twin);
+  Retire("room/replaced/1", kHost, replaced);
+  start("room/replaced/1");
+  const PublishReport report = Report(room);
+  ASSERT_EQ(report.failed.size(), 1u);
+  EXPECT_EQ(report.failed[0].target.name.text(), "room/twins/1");
+  start("room/replaced/1");
+  EXPECT_EQ(handled_, 5);
 }
 
 TEST_F(ReceiversTest, FailedStartCountsAsAwayOnlyAfterAFormerHolder) {
-  class Refuses final : public Actor {
-    asio::awaitable<absl::Status> OnStart(ActorContext&) override {
-      (void)co_await Sleep(seconds(1));
-      co_return absl::UnavailableError("no database");
-    }
-  };
   const Publisher room = client().Topic("room");
   Start("room/moves/1", Counts());
   Publish(room);
   Retire("room/moves/1");
-  for (const char* name : {"room/moves/1", "room/new/1"}) {
-    fleet_.simulation.actors(kOtherHost)
-        .Start(
-            *Name::Parse(name), [] { return std::make_unique<Refuses>(); }, {}, [](const auto&) {});
-  }
+  StartAndFail("room/moves/1");
+  StartAndFail("room/new/1");
   fleet_.simulation.RunFor(milliseconds(500));
   const PublishReport report = Report(room);
   ASSERT_EQ(report.failed.size(), 1u);

@@ -6,6 +6,17 @@
 #include "grid/base/if_alive.h"
 
 namespace grid::internal {
+namespace {
+
+// Whether publishers could misread the release of `entry` without a mark (departures.h).
+bool NeedsMark(const ResidentBox& box, const Entry& entry) {
+  if (entry.attributes.contains(kSingleUseName)) return false;
+  if (box.has_unsubscribed()) return box.is_subscriber();
+  return box.ending() > Ending::kOnPurpose && !entry.attributes.contains(kFollowsActor) &&
+         !entry.attributes.contains(kMayReturn);
+}
+
+}  // namespace
 
 Attributes WithTrustedCallers(Attributes attributes,
                               const std::vector<std::string>& trusted_callers) {
@@ -19,11 +30,11 @@ Attributes WithTrustedCallers(Attributes attributes,
   return attributes;
 }
 
-void ReleaseAsUnsubscribed(Registration registration,
-                           std::function<void(const absl::Status&)> released) {
+void MarkAndRelease(Registration registration, bool unsubscribed,
+                    std::function<void(const absl::Status&)> released) {
   const auto marked = std::make_shared<Registration>(std::move(registration));
   Attributes attributes = marked->entry().attributes;
-  attributes[kUnsubscribed] = "true";
+  attributes[kUnsubscribed] = unsubscribed ? "true" : "false";
   marked->Update(
       std::move(attributes), std::chrono::seconds(1),
       [marked, released = std::move(released)](const absl::Status&) { marked->Release(released); });
@@ -161,7 +172,7 @@ std::shared_ptr<NameHolder> Resident::holder() const {
   return holder_;
 }
 
-bool Resident::Replace(Registration registration) {
+bool Resident::Replace(Registration& registration) {
   std::lock_guard lock(mutex_);
   if (why_.has_value()) return false;
   entry_ = registration.entry();
@@ -204,9 +215,8 @@ void Resident::End(const absl::Status& why, std::function<void()> done) {
   if (runtime_->member_stops) {
     const std::chrono::milliseconds limit(runtime_->cuts_backlogs ? 100 : 1'000);
     runtime_->alarms->After(limit, IfAlive(waiting_.get(), &WaitingList::Tell, why));
-  } else if (box != nullptr && box->has_unsubscribed() && box->is_subscriber() &&
-             !registration.entry().attributes.contains(kSingleUseName)) {
-    return ReleaseAsUnsubscribed(std::move(registration), std::move(released));
+  } else if (box != nullptr && NeedsMark(*box, registration.entry())) {
+    return MarkAndRelease(std::move(registration), box->has_unsubscribed(), std::move(released));
   }
   registration.Release(std::move(released));
 }

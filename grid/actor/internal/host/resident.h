@@ -33,10 +33,10 @@ namespace grid::internal {
 Attributes WithTrustedCallers(Attributes attributes,
                               const std::vector<std::string>& trusted_callers);
 
-// Marks the entry kUnsubscribed before its release, because a quiet publisher can't ask this member once
-// that has gone too.
-void ReleaseAsUnsubscribed(Registration registration,
-                           std::function<void(const absl::Status&)> released);
+// Sets kUnsubscribed before the release, because a quiet publisher can't ask this member once that has
+// gone too.
+void MarkAndRelease(Registration registration, bool unsubscribed,
+                    std::function<void(const absl::Status&)> released);
 
 class Resident final : public std::enable_shared_from_this<Resident> {
  public:
@@ -76,7 +76,7 @@ class Resident final : public std::enable_shared_from_this<Resident> {
   void SetHolder(std::shared_ptr<NameHolder> holder);
   std::shared_ptr<NameHolder> holder() const;
   // Replaces a lost registration. False: the resident is ending, and `registration` is given back.
-  bool Replace(Registration registration);
+  bool Replace(Registration& registration);
   // Before End, which then leaves the release of the name to the caller.
   Registration TakeRegistration();
   // The box has ended: gives the name back, calls `done`, then completes the calls that wait.

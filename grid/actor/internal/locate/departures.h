@@ -25,7 +25,8 @@ struct Departure {
   TimePoint at = TimePoint::max();
   // It was marked kUnsubscribed, or runs on without the selector's attributes.
   bool deliberate = false;
-  // Its member was up and not stopping. A later holder that has had no publication gets no mark.
+  // It was released without a mark, while its member was up. That is the deliberate end of a holder that
+  // has had no publication.
   bool orderly = false;
 };
 

@@ -95,7 +95,8 @@ Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
     by_pattern_[candidate.pattern->text].emplace(entry.name, entry.epoch);
   candidate.may_return =
       entry.attributes.contains(kMayReturn) || entry.attributes.contains(kMemberStops);
-  candidate.unsubscribed = entry.attributes.contains(kUnsubscribed);
+  if (const auto mark = entry.attributes.find(kUnsubscribed); mark != entry.attributes.end())
+    candidate.unsubscribed = mark->second == "true";
   const bool drains = Drains(entry, self_);
   if (!candidate.may_return) candidate.drained = drains && !takes_draining_;
   if (candidate.draining.exchange(drains) != drains || added) Update(at);

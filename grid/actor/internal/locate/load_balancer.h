@@ -69,9 +69,9 @@ struct Candidate : Destination {
   const uint64_t mailbox;    // identifies it within its member; an actor's subscriptions share it
   const std::shared_ptr<PatternSubscription> pattern;  // null: it is no subscription to a pattern
   std::atomic<bool> draining{false};
-  std::atomic<bool> may_return{false};  // it has kMayReturn or kMemberStops
-  std::atomic<bool> drained{false};     // it was draining before it had either
-  bool unsubscribed = false;            // see kUnsubscribed
+  std::atomic<bool> may_return{false};    // it has kMayReturn or kMemberStops
+  std::atomic<bool> drained{false};       // it was draining before it had either
+  std::optional<bool> unsubscribed = {};  // see kUnsubscribed
   bool closed = false;
   bool disconnected = false;             // see LoadBalancer::Lost
   std::atomic<bool> left{false};         // not in the rotation

@@ -134,15 +134,18 @@ void Location::FilterLocally() {
   details_->selector.Except({filtered.except().begin(), filtered.except().end()});
 }
 
-void Location::NoteDepartures() {
+void Location::NoteDepartures(bool watched) {
   Details& d = *details_;
   for (const CandidatePtr& gone : d.targets.TakeRemoved()) {
     if (!d.tracks_missing) continue;
-    const bool up = gone->group_health == nullptr || *gone->group_health == MemberHealth::kUp;
-    Departure departure{
-        .epoch = gone->target.epoch, .at = table_->clock().Now(), .deliberate = gone->unsubscribed};
+    // Trust only Forget for this node's own names, which may also have gone with its lease.
+    const bool up = gone->group_health != nullptr && *gone->group_health == MemberHealth::kUp;
+    Departure departure{.epoch = gone->target.epoch,
+                        .at = table_->clock().Now(),
+                        .deliberate = gone->unsubscribed == true};
     if (gone->subscribed != nullptr) d.removed_markers[*gone->subscribed] = departure;
-    departure.orderly = up && !gone->may_return && !gone->follows_actor;
+    departure.orderly = watched && up && !gone->unsubscribed.has_value() && !gone->may_return &&
+                        !gone->follows_actor;
     d.departures.OnUnlisted(*gone, departure);
   }
 }
@@ -443,6 +446,7 @@ void Location::Take(const WatchEvent& event) {
     if (d.asking && !event.whole()) d.changed.insert(key);
     if (event.kind == WatchEvent::Kind::kRemoved) {
       d.targets.Remove(entry.name, entry.epoch);
+      NoteDepartures(/*watched=*/true);
     } else {
       Put(entry, /*news=*/true);
     }
@@ -484,9 +488,12 @@ void Location::Learn(const Entry& entry) {
   if (changed) OnChanged();
 }
 
-void Location::Forget(const Entry& entry) {
+void Location::Forget(const Entry& entry, bool unsubscribed) {
   std::lock_guard lock(mutex_);
-  if (details_ != nullptr) details_->learned.erase({entry.name, entry.epoch});
+  if (details_ == nullptr) return;
+  details_->learned.erase({entry.name, entry.epoch});
+  const CandidatePtr ended = details_->targets.Find(entry.name, entry.epoch);
+  if (ended != nullptr && unsubscribed) ended->unsubscribed = true;
 }
 
 // --- The feed ---

@@ -144,7 +144,7 @@ class Location : public std::enable_shared_from_this<Location> {
   // True: OnChanged is due.
   bool OnMissingResolved(const Target& target, const Resolution& resolution);
   // An entry of Learn has ended.
-  void Forget(const Entry& entry);
+  void Forget(const Entry& entry, bool unsubscribed);
   // There is a connection to `member`.
   void Reached(const std::string& member);
   // Ends the watch. With `close`, it also drops all callbacks for good.
@@ -175,7 +175,8 @@ class Location : public std::enable_shared_from_this<Location> {
   void Take(const Resolution& resolution) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Take(const WatchEvent& event) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Put(const Entry& entry, bool news) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void NoteDepartures() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // `watched`: an event has reported the removal, so no mark before it was missed.
+  void NoteDepartures(bool watched = false) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Must follow each change of the targets. True: OnChanged is due.
   bool Update() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 

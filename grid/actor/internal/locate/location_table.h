@@ -82,8 +82,8 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
 
   // This process holds `entry` from now on, so that its own next message finds it.
   void Learn(const Entry& entry);
-  // `entry` has ended.
-  void Forget(const Entry& entry);
+  // `entry` has ended. `unsubscribed`: on purpose.
+  void Forget(const Entry& entry, bool unsubscribed);
   // Names whose members are suspect or down are looked up again before each use.
   void SetMembers(const MembershipView& view);
   // `sweep` runs periodically on the control thread, while a topic holds a pattern that has gone.

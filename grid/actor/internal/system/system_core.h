@@ -142,7 +142,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // For a shared name, which is registered again after a lost lease.
   void HoldShared(const std::shared_ptr<Resident>& resident);
   bool Reclaim(const Resident& resident, NameHolder::Registered registered);
-  void OnReclaimed(const std::shared_ptr<Resident>& resident, absl::StatusOr<Registration> again);
+  void OnReclaimed(const std::shared_ptr<Resident>& resident, absl::StatusOr<Registration>& again);
   void StartOnce(const Name& name, ActorFactory factory, const ActorOptions& options,
                  Completion<absl::StatusOr<ActorHandle>> completion);
   void LiftEpochs(uint64_t fence, Completion<absl::Status> completion);

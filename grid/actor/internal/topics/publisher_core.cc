@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <tuple>
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/rejections.h"
@@ -362,6 +363,10 @@ void PublisherCore::UpdateVanished() {
     if (audience_.InGroup(*subscriber->target))
       workers.emplace(GroupOf(subscriber->target->target.name, segments), nullptr);
   }
+  // Prefer a receiver, and then the worker that has gone last, because the wait for others may have ended.
+  const auto rank = [this](const TopicSubscriber& one) {
+    return std::tuple(StandingOf(one) < Standing::kExcused, IsAway(one), DepartureOf(one).at);
+  };
   const std::set<SubscriberPtr> addressed(addressed_.begin(), addressed_.end());
   vanished_.clear();
   for (const auto& [key, subscriber] : subscribers_) {
@@ -375,10 +380,7 @@ void PublisherCore::UpdateVanished() {
     if (expected && in_group) {
       // Keep one departed worker for a group without a listed one, so that its jobs are queued.
       const auto [worker, added] = workers.try_emplace(GroupOf(key.first, segments), subscriber);
-      // Prefer the worker that has gone last, because the wait for the others may have ended.
-      if (worker->second != nullptr && IsAway(*subscriber) &&
-          (!IsAway(*worker->second) ||
-           DepartureOf(*worker->second).at < DepartureOf(*subscriber).at))
+      if (worker->second != nullptr && rank(*worker->second) < rank(*subscriber))
         worker->second = subscriber;
       if (worker->second == subscriber) continue;
       if (!IsAway(*subscriber) && DepartureOf(*subscriber).at <= Now())

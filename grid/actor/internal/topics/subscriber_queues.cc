@@ -95,7 +95,7 @@ bool PublisherCore::IsAway(const TopicSubscriber& subscriber) {
   const Departure departure = DepartureOf(subscriber);
   return !subscriber.target->single_use && StandingOf(subscriber) < Standing::kExcused &&
          (subscriber.target->may_return || subscriber.presence.disrupted() ||
-          departure.at <= Now());
+          subscriber.presence.ended() || departure.at <= Now());
 }
 
 Standing PublisherCore::StandingOf(const TopicSubscriber& subscriber) {
@@ -114,7 +114,7 @@ Standing PublisherCore::StandingOf(const TopicSubscriber& subscriber) {
 
 void PublisherCore::Enqueue(const SubscriberPtr& subscriber, QueuedItem pending, bool kept) {
   pending.kept = kept;
-  subscriber->used = true;
+  if (subscriber->first == 0) subscriber->first = pending.item->sequence();
   subscriber->queue.Push(pending);
   if (subscriber->queue.awaited() == 1) BeginNext(*subscriber);
   MarkReady(subscriber);
@@ -333,7 +333,7 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
   SubscriberPtr next;
   for (const CandidatePtr& holder : audience_.OutboxOf(*subscriber.target).Holders(target.name)) {
     // If the holder has had later messages, these would arrive out of order.
-    if (holder->target.epoch > target.epoch && !SubscriberOf(holder)->used)
+    if (holder->target.epoch > target.epoch && SubscriberOf(holder)->first == 0)
       next = SubscriberOf(holder);
   }
   if (subscriber.successor != nullptr || subscriber.presence.overtaken())
@@ -367,7 +367,7 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
   next->queue.MoveToBack(later);
   const bool more_may_follow = subscriber.queue.awaited() > 0 || subscriber.held_until.has_value();
   if (more_may_follow && may_hold && subscriber.successor == nullptr) {
-    next->used = true;
+    if (next->first == 0) next->first = publications_.sequence();
     next->held_until = Now() + (subscriber.IsAbsent() ? kLongestHoldIfAbsent : kLongestHold);
     subscriber.successor = std::move(next);
     WakeAt(Now() + kHealthCheck);
@@ -393,26 +393,33 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   const bool missing = audience_.OutboxOf(*subscriber.target).IsMissing(subscriber.target->target);
   if (HandOver(gone)) return;
   const Target& target = subscriber.target->target;
+  SubscriberQueue& queue = subscriber.queue;
   CandidatePtr successor;
+  bool replaced = false;
   for (CandidatePtr& holder : audience_.OutboxOf(*subscriber.target).Holders(target.name)) {
     // The watch runs on another thread. An unused holder has appeared since HandOver looked, and
     // will still get the queue.
-    if (holder->target.epoch > target.epoch && SubscriberOf(holder)->used) {
-      successor = std::move(holder);
-    }
+    if (holder->target.epoch <= target.epoch || SubscriberOf(holder)->first == 0) continue;
+    // Take a holder on its member for its replacement, unless both have handled a message. The list can
+    // show the two together while the directory is incomplete.
+    replaced |= holder->target.member == target.member && !queue.empty() &&
+                SubscriberOf(holder)->first >= queue[0].item->sequence();
+    successor = std::move(holder);
   }
   // A new holder that fails to start is missing too, but its name is still expected.
   const bool may_be_unstarted =
       subscriber.presence.inherits() && IsNoSuchTarget(why) && successor == nullptr;
   const bool left =
-      DepartureOf(subscriber).IsDeliberate(*subscriber.target) ||
+      replaced || DepartureOf(subscriber).IsDeliberate(*subscriber.target) ||
       (!may_be_unstarted && HasUnsubscribed(*subscriber.target, why, successor.get()));
   if (left) subscriber.presence.OnUnsubscribed();
+  // Choose again which worker keeps its group's jobs, because another may still be expected.
+  if (left && audience_.grouped() && std::ranges::find(vanished_, gone) != vanished_.end())
+    audience_.Reset();
   // Keep the queue until the directory has said whether a missing name has a later holder.
   const bool dropped = left && !missing;
   if (dropped) subscriber.presence.OnLeft();
   subscriber.NoteFateOfPattern(why, dropped && successor == nullptr);
-  SubscriberQueue& queue = subscriber.queue;
   const SubscriberPtr expected = left ? ExpectedStandIn(subscriber) : nullptr;
   const bool had_kept = queue.HasKept();
   queue.SetKept(true);

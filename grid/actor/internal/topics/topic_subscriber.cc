@@ -43,7 +43,7 @@ bool HasUnsubscribed(const Candidate& target, const absl::Status& why, const Can
 
 Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy) const {
   if (!IsAbsent()) return Standing::kPresent;
-  if (by_name != nullptr || *member->health != MemberHealth::kLeft) return Standing::kOverdue;
+  if (by_name != nullptr || !HasStoppedHost()) return Standing::kOverdue;
   // Excuse a function whose member has stopped, because the list may lag behind that stop.
   if (target->single_use) return Standing::kExcused;
   return progress + policy.hand_over <= now ? Standing::kOverdue : Standing::kAway;
@@ -56,7 +56,7 @@ Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy,
   if (!presence.ended() && !presence.disrupted() && !presence.stalled() && by_name == nullptr)
     return Standing::kPresent;
   if (target->single_use && departure.at <= now) return Standing::kExcused;
-  const bool failed = by_name == nullptr && IsAbsent() && *member->health != MemberHealth::kLeft;
+  const bool failed = by_name == nullptr && IsAbsent() && !HasStoppedHost();
   return failed || departure.at <= now - policy.hand_over ? Standing::kOverdue : Standing::kAway;
 }
 
@@ -81,6 +81,10 @@ bool TopicSubscriber::HasFailedHost() const {
   }
   const auto& health = member->health;
   return health != nullptr && health->load(std::memory_order_relaxed) != MemberHealth::kUp;
+}
+
+bool TopicSubscriber::HasStoppedHost() const {
+  return target->may_return || *member->health == MemberHealth::kLeft;
 }
 
 void TopicSubscriber::NoteFateOfPattern(const absl::Status& why, bool unsubscribed) const {

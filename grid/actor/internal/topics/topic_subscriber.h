@@ -46,6 +46,8 @@ struct TopicSubscriber {
   // of the process before a restart.
   bool IsAbsent() const { return presence.stalled() && HasFailedHost(); }
   bool HasFailedHost() const;
+  // Whether its member is stopping or has stopped in good order. A client's view may lack that fact.
+  bool HasStoppedHost() const;
   // While it is listed, and for its kept messages.
   Standing StandingAt(TimePoint now, const CallPolicy& policy) const;
   Standing StandingAt(TimePoint now, const CallPolicy& policy, const Departure& departure) const;
@@ -83,7 +85,7 @@ struct TopicSubscriber {
 
   SubscriberPresence presence = {};
   bool ready = false;                            // it is in TopicMember::ready
-  bool used = false;                             // it has had a message, or was held back for one
+  uint64_t first = 0;                            // the number of its first message; 0: it is unused
   std::shared_ptr<RecipientsCore> by_name = {};  // set for an actor of Kind::subscriptions
   BacklogShare share = {};                       // see FitsAcrossTopics
 };
