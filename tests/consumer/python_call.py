@@ -1,4 +1,4 @@
-"""Calls a gridnode with an installed copy of the Python package.
+"""Calls a gridnode, and runs the example, with an installed copy of the Python package.
 
     python_call.py GRIDNODE FOLDER      the copy must be below that folder
 """
@@ -21,4 +21,10 @@ with subprocess.Popen([gridnode, "--local", address], stdout=subprocess.PIPE) as
         assert grid.Client(address).call(79, {"key": "value"}) == {"added": "yes", "key": "value"}
     finally:
         node.terminate()
-print(f"Python {sys.version.split()[0]} has called gridnode with {package}")
+examples = pathlib.Path(__file__).resolve().parents[2] / "tools/examples/python"
+with subprocess.Popen([sys.executable, examples / "member.py", address]) as member:
+    try:
+        subprocess.run([sys.executable, examples / "start.py", address], check=True, timeout=60)
+    finally:
+        member.terminate()
+print(f"Python {sys.version.split()[0]} has called gridnode and run the example with {package}")
