@@ -3,7 +3,9 @@
     bench_python run ADDRESS --library grid --mode echo --inflight 64 --size 512 --caller coroutine
     bench_python serve ADDRESS --library grpcio
 
-The other end is bench_default or bench_grpc. Both libraries get and return bytes, and encode nothing.
+The other end is bench_default or bench_grpc. Both libraries get and return bytes, and encode nothing,
+except grid in the mode typed.
+For the modes actor and publish, which only grid has, the other end is this program.
 """
 
 import argparse
@@ -13,13 +15,17 @@ import json
 import math
 import signal
 import time
-from collections.abc import AsyncIterable, Awaitable, Callable, Iterable
+from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Protocol
 
-ECHO_ID, DOWNLOAD_ID = 9, 17  # see bench/e2e/grid_default.cc
-ECHO_METHOD, DOWNLOAD_METHOD = "/bench/Echo", "/bench/OneWay/"  # see bench/peers/grpc_client.h
+ECHO_ID, DOWNLOAD_ID, UPLOAD_ID = 9, 17, 18  # see bench/e2e/grid_default.cc
+# See bench/peers/grpc_client.h.
+ECHO_METHOD, DOWNLOAD_METHOD, UPLOAD_METHOD = "/bench/Echo", "/bench/OneWay/", "/bench/Upload"
+MESSAGE_MODES = "actor", "publish"
+KIND, ACTOR, TOPIC = "bench/sink", "bench/sink/1", "bench/topic"
 ITEMS_PER_CLOCK_READ = 256
+BYTES_PER_CLOCK_READ = 1 << 20
 
 
 class Library(Protocol):
@@ -27,6 +33,8 @@ class Library(Protocol):
     def awaited_echo(self) -> Callable[[bytes], Awaitable[bytes]]: ...
     def blocking_download(self, item: bytes) -> Iterable[bytes]: ...
     def awaited_download(self, item: bytes) -> AsyncIterable[bytes]: ...
+    def blocking_upload(self, items: Iterator[bytes]) -> None: ...
+    async def awaited_upload(self, items: Iterator[bytes]) -> None: ...
     def serve(self, wait: Callable[[], None]) -> None: ...
 
 
@@ -37,6 +45,8 @@ class Grid:
         self.address = address
         self.echo = self.grid.Handler[grid.Raw, grid.Raw](ECHO_ID)
         self.download = self.grid.Handler[grid.Raw, grid.Raw](DOWNLOAD_ID)
+        self.upload = self.grid.Handler[grid.Raw, grid.Raw](UPLOAD_ID, input=grid.Raw)
+        self.message = self.grid.Handler[grid.Raw, int](name="take")
         self.client = self.grid.Client(address)
 
     def blocking_echo(self) -> Callable[[bytes], bytes]:
@@ -44,6 +54,10 @@ class Grid:
 
     def awaited_echo(self) -> Callable[[bytes], Awaitable[bytes]]:
         return functools.partial(self.client.aio.call, self.echo)
+
+    def typed_echo(self) -> Callable[[str], str]:
+        """Encodes a string, and checks the type of the response."""
+        return functools.partial(self.client.call, self.grid.Handler[str, str](ECHO_ID))
 
     def blocking_download(self, item: bytes) -> Iterable[bytes]:
         stream: Iterable[bytes] = self.client.stream(self.download, item)
@@ -53,8 +67,41 @@ class Grid:
         stream: AsyncIterable[bytes] = self.client.aio.stream(self.download, item)
         return stream
 
+    def blocking_upload(self, items: Iterator[bytes]) -> None:
+        with self.client.stream(self.upload) as stream:
+            for item in items:
+                stream.write(item)
+
+    async def awaited_upload(self, items: Iterator[bytes]) -> None:
+        async with self.client.aio.stream(self.upload) as stream:
+            for item in items:
+                await stream.write(item)
+
+    def send_messages(self, mode: str, items: Iterator[bytes]) -> int:
+        """Sends each to the actor, or publishes it, and waits for its acknowledgement. Returns how many are lost."""
+        with self.grid.Node(members=[self.address]) as cluster:
+            actor = cluster.actor(ACTOR)
+            send = actor.send if mode == "actor" else functools.partial(cluster.publish, TOPIC)
+            sent: int = actor.call(self.message)  # starts the subscriber
+            for item in items:
+                send(self.message, item)
+                sent += 1
+            return sent + 1 - int(actor.call(self.message))
+
     def serve(self, wait: Callable[[], None]) -> None:
-        node = self.grid.Node(local=self.address)
+        class Sink(self.grid.Actor):  # type: ignore[name-defined, misc]
+            count = 0
+
+            def on_start(self) -> None:
+                self.subscribe(TOPIC)
+
+            @self.grid.on(self.message)  # type: ignore[misc]
+            def take(self, _: bytes) -> int:
+                self.count += 1
+                return self.count
+
+        node = self.grid.Node(local=self.address, members=[])
+        node.host(KIND, Sink)
         node.handle(self.echo)(lambda request: request)
         with node:
             wait()
@@ -88,6 +135,16 @@ class Grpcio:
     def awaited_download(self, item: bytes) -> AsyncIterable[bytes]:
         stream: AsyncIterable[bytes] = self.open(self.grpc.aio).unary_stream(f"{DOWNLOAD_METHOD}{len(item)}")(b"")
         return stream
+
+    def blocking_upload(self, items: Iterator[bytes]) -> None:
+        list(self.open(self.grpc).stream_stream(UPLOAD_METHOD)(items))
+
+    async def awaited_upload(self, items: Iterator[bytes]) -> None:
+        call = self.open(self.grpc.aio).stream_stream(UPLOAD_METHOD)()
+        for item in items:
+            await call.write(item)
+        await call.done_writing()
+        await call.read()
 
     def serve(self, wait: Callable[[], None]) -> None:
         _, service, method = ECHO_METHOD.split("/")
@@ -129,9 +186,27 @@ class Meter:
                            "client_cpu_s": time.process_time() - self.cpu_at_begin}
         return not self.report
 
+    def items(self, payload: bytes) -> Iterator[bytes]:
+        """Repeats `payload` until the run ends."""
+        batch = [payload] * max(1, min(ITEMS_PER_CLOCK_READ, BYTES_PER_CLOCK_READ // len(payload)))
+        while self.count(len(batch), True):
+            yield from batch
+
 
 def run_blocking(library: Library, mode: str, payload: bytes, meter: Meter) -> None:
-    if mode == "echo":
+    if mode == "upload":
+        return library.blocking_upload(meter.items(payload))
+    if mode in MESSAGE_MODES:
+        assert isinstance(library, Grid)
+        lost = library.send_messages(mode, meter.items(payload))
+        meter.report["errors"] = lost
+        return
+    if mode == "typed" and isinstance(library, Grid):
+        typed, text = library.typed_echo(), "x" * len(payload)
+        while meter.count(1, len(typed(text)) == len(text)):
+            pass
+        return
+    if mode in ("echo", "typed"):
         echo = library.blocking_echo()
         while meter.count(1, len(echo(payload)) == len(payload)):
             pass
@@ -146,6 +221,8 @@ async def run_awaited(library: Library, mode: str, inflight: int, payload: bytes
         while meter.count(1, len(await echo(payload)) == len(payload)):
             pass
 
+    if mode == "upload":
+        return await library.awaited_upload(meter.items(payload))
     if mode == "echo":
         echo = library.awaited_echo()
         await asyncio.gather(*(call_repeatedly(echo) for _ in range(inflight)))
@@ -176,14 +253,19 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("role", choices=["run", "serve"])
     parser.add_argument("address")
     parser.add_argument("--library", choices=LIBRARIES, default="grid")
-    parser.add_argument("--mode", choices=["echo", "oneway"], default="echo")
+    parser.add_argument("--mode", choices=["echo", "typed", "oneway", "upload", *MESSAGE_MODES], default="echo")
     parser.add_argument("--caller", choices=["blocking", "coroutine"], default="blocking")
     parser.add_argument("--inflight", type=int, default=1, help="calls of coroutines")
     parser.add_argument("--size", type=int, default=512, help="bytes of payload, at least 32")
     parser.add_argument("--duration", type=seconds, default=2)
     parser.add_argument("--warm-up", type=seconds, default=0.5)
     parser.add_argument("--server-pid", help="ignored")
-    return parser.parse_args()
+    options = parser.parse_args()
+    if options.mode in MESSAGE_MODES and (options.library, options.caller) != ("grid", "blocking"):
+        parser.error(f"--mode {options.mode} needs --library grid and --caller blocking")
+    if options.mode == "typed" and options.caller != "blocking":
+        parser.error("--mode typed needs --caller blocking")
+    return options
 
 
 def main() -> None:

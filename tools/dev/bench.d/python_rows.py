@@ -14,18 +14,24 @@ PROGRAM = "bench_python"
 class Row:
     title: str
     grid: Case
-    grpcio: Case
+    grpcio: Case | None  # None: it has no such load
     key: str  # the CPU of the Python end
-    share: float  # of grpcio's CPU, at most
+    share: float | None  # of grpcio's CPU, at most
 
 
-def calling(title: str, share: float, caller: str, mode: str = "echo", inflight: int = 1, size: int = 512) -> Row:
+def calling(title: str, share: float | None, caller: str, mode: str = "echo", inflight: int = 1,
+            size: int = 512) -> Row:
     def case(library: str, server: System) -> Case:
         run = ("--library", library, "--caller", caller, "--mode", mode, "--inflight", str(inflight),
                "--size", str(size))
         return Case(f"Python, {title}", library, PROGRAM, run, (), server=server.program)
 
     return Row(title, case("grid", GRID), case("grpcio", GRPC), "client_cpu_us", share)
+
+
+def messaging(title: str, mode: str, size: int) -> Row:
+    case = Case(f"Python, {title}", "grid", PROGRAM, ("--mode", mode, "--size", str(size)), ())
+    return Row(title, case, None, "client_cpu_us", None)
 
 
 def serving(title: str, share: float) -> Row:
@@ -38,19 +44,29 @@ def serving(title: str, share: float) -> Row:
 
 ROWS = [
     calling("a blocking call of 512 B", 0.5, "blocking"),
+    calling("the same, with declared types in grid", 0.5, "blocking", "typed"),
     calling("an awaited call of 512 B", 0.5, "coroutine"),
     calling("64 such calls in flight", 0.4, "coroutine", inflight=64),
     calling("a stream's item of 200 B", 0.1, "blocking", "oneway", size=200),
     calling("an awaited item of 200 B", 0.1, "coroutine", "oneway", size=200),
     calling("an echo of 1 MiB", 0.6, "blocking", size=MIB),
     serving("serving a call of 512 B", 0.7),
+    calling("a stream's write of 200 B", 0.2, "blocking", "upload", size=200),
+    calling("an awaited write of 200 B", 0.2, "coroutine", "upload", size=200),
+    calling("a stream's write of 1 MiB", None, "blocking", "upload", size=MIB),
+    messaging("a message of 200 B to an actor", "actor", 200),
+    messaging("a message of 1 MiB to an actor", "actor", MIB),
+    messaging("a publication of 200 B", "publish", 200),
+    messaging("a publication of 1 MiB", "publish", MIB),
 ]
-CASES = [case for row in ROWS for case in (row.grid, row.grpcio)]
-TARGETS = [Target("CPU vs grpcio", row.grid, row.grpcio, row.key, row.share, at_least=False) for row in ROWS]
+CASES = [case for row in ROWS for case in (row.grid, row.grpcio) if case]
+TARGETS = [Target("CPU vs grpcio", row.grid, row.grpcio, row.key, row.share, at_least=False)
+           for row in ROWS if row.share]
 
 
 def table(run: Run) -> tables.Table:
     return [["load", "grid, CPU µs", "grpcio, CPU µs", "grid's share"],
-            *([row.title, *(tables.number(run.median(case).get(row.key)) for case in (row.grid, row.grpcio)),
-               tables.with_range(run.ratio(row.grid, row.grpcio, row.key))]
+            *([row.title, *(tables.number(run.median(case).get(row.key)) if case else ""
+                            for case in (row.grid, row.grpcio)),
+               tables.with_range(run.ratio(row.grid, row.grpcio, row.key)) if row.grpcio else ""]
               for row in ROWS if run.median(row.grid))]
