@@ -1,5 +1,7 @@
 """Calls and streams to the handlers of a server."""
 
+from __future__ import annotations  # or each call would evaluate those of its inner function
+
 import contextvars
 import functools
 from collections.abc import Callable, Mapping, Sequence
@@ -43,7 +45,7 @@ class Client(Endpoint):
         self._host: str = servers if isinstance(servers, str) else ""  # empty: any of them
 
     @property
-    def aio(self) -> "AsyncClient":
+    def aio(self) -> AsyncClient:
         """The same client with coroutines, for any event loop."""
         return AsyncClient(self)
 
