@@ -52,6 +52,20 @@ class ReceiversTest : public ::testing::Test {
       ++handled_;
     });
   }
+  // As Counts, with a stop hook of 5 s.
+  ActorFactory Lingers() {
+    class Lingering final : public Actor {
+     public:
+      explicit Lingering(int& handled) {
+        On(kLine, [&handled](const std::string&, ActorContext&) {
+          ++handled;
+          return absl::OkStatus();
+        });
+        BeforeStop([](ActorContext&) { return Sleep(seconds(5)); });
+      }
+    };
+    return [this] { return std::make_unique<Lingering>(handled_); };
+  }
   void Retire(const char* name, int node = kHost, uint64_t epoch = 0) {
     fleet_.simulation.actors(node).host().RetireActor(
         *Name::Parse(name), epoch, Completion<absl::Status>([](const absl::Status&) {}));
@@ -156,22 +170,8 @@ TEST_F(ReceiversTest, QuietPublisherStillExpectsANameWhoseLaterHolderMovesOrFail
 }
 
 TEST_F(ReceiversTest, SharedNameHasOneReceiverUnlessItsHoldersHaveRunTogether) {
-  class Lingers final : public Actor {
-   public:
-    explicit Lingers(int& handled) {
-      On(kLine, [&handled](const std::string&, ActorContext&) {
-        ++handled;
-        return absl::OkStatus();
-      });
-      BeforeStop([](ActorContext&) { return Sleep(seconds(5)); });
-    }
-  };
   const auto start = [&](const char* name) {
-    return Start(
-               name, [this] { return std::make_unique<Lingers>(handled_); }, kHost, "gold",
-               Holding::kShared)
-        .target()
-        .epoch;
+    return Start(name, Lingers(), kHost, "gold", Holding::kShared).target().epoch;
   };
   const Publisher room = client().Topic("room");
   const uint64_t replaced = start("room/replaced/1"), twin = start("room/twins/1");
@@ -185,6 +185,50 @@ TEST_F(ReceiversTest, SharedNameHasOneReceiverUnlessItsHoldersHaveRunTogether) {
   EXPECT_EQ(report.failed[0].target.name.text(), "room/twins/1");
   start("room/replaced/1");
   EXPECT_EQ(handled_, 5);
+}
+
+TEST_F(ReceiversTest, ReturnOfOneHolderDoesNotExcuseItsSibling) {
+  const auto start = [&] {
+    return Start("room/twins/1", Counts(), kHost, "gold", Holding::kShared);
+  };
+  const Publisher room = client().Topic("room");
+  const std::vector<uint64_t> epochs = {start().target().epoch, start().target().epoch};
+  Publish(room);
+  for (const uint64_t epoch : epochs) Retire("room/twins/1", kHost, epoch);
+  fleet_.PublishBy(room, "room");
+  start();
+  const int before = handled_;
+  const Line& line = fleet_.PublishBy(room, "room");
+  start();
+  fleet_.Finish();
+  EXPECT_EQ(line.status, absl::OkStatus());
+  EXPECT_EQ(handled_ - before, 2);
+}
+
+TEST_F(ReceiversTest, MessagesDuringAStopHookGoToAnImmediateSuccessor) {
+  const Publisher room = client().Topic("room");
+  const ActorHandle former = Start("room/swapped/1", Lingers());
+  Publish(room);
+  former.Stop(StopMode::kAfterQueue, [this](const absl::Status&) {
+    fleet_.simulation.actors(kHost).Start(*Name::Parse("room/swapped/1"), Counts(), {},
+                                          asio::detached);
+  });
+  for (int i = 0; i < 5; ++i) EXPECT_LT(Publish(room).took, seconds(1));
+  fleet_.simulation.RunFor(seconds(8));
+  EXPECT_EQ(fleet_.FirstError(), absl::OkStatus());
+  EXPECT_EQ(handled_, 6);
+}
+
+TEST_F(ReceiversTest, CrashDuringAStopCountsAsAFailure) {
+  const Publisher room = client().Topic("room");
+  Start("room/lingers/1", Lingers());
+  Publish(room);
+  fleet_.simulation.BeginStop(kHost, [](const absl::Status&, Duration) {});
+  fleet_.simulation.RunFor(seconds(2));
+  fleet_.simulation.Crash(kHost);
+  const Line& line = Publish(room);
+  EXPECT_EQ(line.status.code(), absl::StatusCode::kUnavailable);
+  EXPECT_LT(line.took, seconds(8));
 }
 
 TEST_F(ReceiversTest, FailedStartCountsAsAwayOnlyAfterAFormerHolder) {

@@ -37,6 +37,9 @@ struct TopicItem {
       : message(std::move(encoded)), bytes(message.bytes().size()) {}
 
   uint64_t sequence() const { return message.publication->sequence; }
+  bool IsAddressedTo(const CandidatePtr& target) const {
+    return std::ranges::find(*audience, target) != audience->end();
+  }
   // Calls its completion, under no lock. `context` may be null.
   void Complete(RecipientsContext* context);
 

@@ -400,10 +400,11 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
     // The watch runs on another thread. An unused holder has appeared since HandOver looked, and
     // will still get the queue.
     if (holder->target.epoch <= target.epoch || SubscriberOf(holder)->first == 0) continue;
-    // Take a holder on its member for its replacement, unless both have handled a message. The list can
-    // show the two together while the directory is incomplete.
+    // Take a holder on its member for its replacement if the two were listed together only for messages
+    // that this one has not handled. The list can be stale while the directory is incomplete.
     replaced |= holder->target.member == target.member && !queue.empty() &&
-                SubscriberOf(holder)->first >= queue[0].item->sequence();
+                queue[0].index != TopicItem::kUnlisted && queue[0].item->IsAddressedTo(holder) &&
+                SubscriberOf(holder)->first == queue[0].item->sequence();
     successor = std::move(holder);
   }
   // A new holder that fails to start is missing too, but its name is still expected.
@@ -416,17 +417,19 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   // Choose again which worker keeps its group's jobs, because another may still be expected.
   if (left && audience_.grouped() && std::ranges::find(vanished_, gone) != vanished_.end())
     audience_.Reset();
-  // Keep the queue until the directory has said whether a missing name has a later holder.
-  const bool dropped = left && !missing;
+  // Keep the queue for a later holder while the actor still stops, or until the directory has said
+  // whether a missing name has one.
+  const bool stops = IsClosed(why) && successor == nullptr && !subscriber.target->single_use &&
+                     !subscriber.target->follows_actor && DepartureOf(subscriber).at > Now();
+  const bool dropped = left && !missing && !stops;
   if (dropped) subscriber.presence.OnLeft();
   subscriber.NoteFateOfPattern(why, dropped && successor == nullptr);
   const SubscriberPtr expected = left ? ExpectedStandIn(subscriber) : nullptr;
   const bool had_kept = queue.HasKept();
   queue.SetKept(true);
   for (size_t i = 0; i < queue.size();) {
-    const std::vector<CandidatePtr>& audience = *queue[i].item->audience;
     const bool missed_by_successor =
-        successor != nullptr && std::ranges::find(audience, successor) == audience.end();
+        successor != nullptr && !queue[i].item->IsAddressedTo(successor);
     if (!missing && (queue[i].maybe_executed || missed_by_successor)) {
       const Delivery delivery =
           queue[i].maybe_executed ? Delivery::kMaybeExecuted : DeliveryOf(why);

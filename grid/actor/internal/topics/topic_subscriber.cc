@@ -84,7 +84,8 @@ bool TopicSubscriber::HasFailedHost() const {
 }
 
 bool TopicSubscriber::HasStoppedHost() const {
-  return target->may_return || *member->health == MemberHealth::kLeft;
+  const MemberHealth health = *member->health;
+  return health == MemberHealth::kLeft || (health == MemberHealth::kDown && target->may_return);
 }
 
 void TopicSubscriber::NoteFateOfPattern(const absl::Status& why, bool unsubscribed) const {

@@ -46,7 +46,7 @@ struct TopicSubscriber {
   // of the process before a restart.
   bool IsAbsent() const { return presence.stalled() && HasFailedHost(); }
   bool HasFailedHost() const;
-  // Whether its member is stopping or has stopped in good order. A client's view may lack that fact.
+  // Whether its member is down after the beginning of its stop, which a client's view may lack.
   bool HasStoppedHost() const;
   // While it is listed, and for its kept messages.
   Standing StandingAt(TimePoint now, const CallPolicy& policy) const;
