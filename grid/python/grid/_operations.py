@@ -11,6 +11,7 @@ import itertools
 import math
 import os
 import select
+import threading
 import time
 import types
 import weakref
@@ -27,6 +28,7 @@ Awaited = Coroutine[Any, Any, Result]
 Handle = Any  # a capsule of the native module
 EXPIRED = object()
 _SLICE = 0.1  # any thread may get a signal, so the main thread must look for one this often
+_LONG_SLICE = 10.0  # for the other threads: if a thousand woke that often, their contest for the GIL would stall all
 
 
 class Until(NamedTuple):
@@ -84,7 +86,8 @@ class LoopPort:
 _numbers = itertools.count()
 _idle_replies: list[tuple[Handle, int]] = []  # each has an empty port, and serves one wait at a time
 _loop_ports: weakref.WeakValueDictionary[int, LoopPort] = weakref.WeakValueDictionary()
-fork_hooks: list[Callable[[], object]] = [_idle_replies.clear, _loop_ports.clear]
+waiting: set[int] = set()  # the threads that are in `block`
+fork_hooks: list[Callable[[], object]] = [_idle_replies.clear, _loop_ports.clear, waiting.clear]
 _forks = _native.forks()
 
 
@@ -126,8 +129,10 @@ def in_order(key: Hashable, end: float, operation: Operation[Result]) -> Operati
 
 def block(operation: Operation[Result]) -> Result:
     notice_fork()
-    running = None
+    running, thread = None, threading.get_ident()
+    longest = _SLICE if thread == threading.main_thread().ident else _LONG_SLICE
     try:
+        waiting.add(thread)
         step = next(operation)
         while True:
             if type(step) is _Acquire:
@@ -141,7 +146,7 @@ def block(operation: Operation[Result]) -> Result:
                 reply = _native.new_port(None), 0
             running, result = step[0](reply, *step[1:]), EXPIRED
             while result is EXPIRED and ((left := until.end - time.monotonic()) > 0 or not until.holds()):
-                if events := take_events(reply[0], left if 0 < left < _SLICE else _SLICE):
+                if events := take_events(reply[0], longest if left > longest else left if left > 0 else _SLICE):
                     running, result = None, events.pop()[1]
                     _idle_replies.append(reply)
             step = operation.throw(result) if isinstance(result, Error) else operation.send(result)
@@ -149,6 +154,7 @@ def block(operation: Operation[Result]) -> Result:
         return stop.value  # type: ignore[no-any-return]
     finally:
         result = None  # an error would otherwise form a cycle with its traceback
+        waiting.discard(thread)
         _end(operation, running)
 
 

@@ -9,7 +9,7 @@ from ._errors import Error, InvalidArgument
 from ._operations import Awaited, Operation, block, in_order, wait
 from ._schemas import find_message
 from ._values import Handler, Request, Response, Signature, message_type
-from ._workers import deadline_of
+from ._workers import deadline_of, unless_deadlocked
 
 
 class Recipients:
@@ -57,7 +57,8 @@ class Recipients:
         backend, signature = yield from in_order((self._node, str(self._selection[0])), end,
                                                  self._prepare(message, name, declared, end))
         to = _native.recipients(backend.node, *self._selection, how == "gather", timeout is not None)
-        result = yield _native.deliver, to, how, name, signature.request.encode(value), end, metadata_of(None)
+        step = _native.deliver, to, how, name, signature.request.encode(value), end, metadata_of(None)
+        result = yield from unless_deadlocked(step, backend.name, self._selection[0])
         if how != "gather":
             return signature.response.decode(result) if how == "call" else None
         results = dict(result)

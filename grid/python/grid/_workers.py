@@ -12,15 +12,19 @@ import threading
 import time
 import weakref
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 from . import _native
 from ._endpoint import logger
-from ._errors import CLASSES, Cancelled, Error, FailedPrecondition, Internal, Unknown
-from ._operations import Handle, Operation, wait
+from ._errors import CLASSES, Cancelled, Error, FailedPrecondition, Internal, ResourceExhausted, Unknown
+from ._operations import EXPIRED, Handle, Operation, Until, wait, waiting
 
 # Further jobs wait. The library's limits bound them: one for each actor, and a number for each handler.
-_MAX_THREADS = 1024
+_MAX_RUNNING = 1024  # threads of the pool that do not wait for the library
+_MAX_THREADS = 16_384
+_SPARE_THREADS = 4  # they stay idle, so that not each job waits for a check while the others are waiting
+_CHECK_SECONDS = 0.1  # how often the pool counts its waiting threads, while jobs are queued
+_DEADLOCK_SECONDS = 0.5
 _LONGEST_TIMEOUT = 49 * 24 * 3600.0
 _ROUNDING = 0.001  # the wire rounds a timeout up, and each hop would otherwise regain that time
 
@@ -40,6 +44,7 @@ class Context:
 
 _current: contextvars.ContextVar[Context | None] = contextvars.ContextVar("grid", default=None)
 _tasks: set[asyncio.Task[None]] = set()  # a loop holds its tasks only weakly
+_async_actor_jobs: set[weakref.ref["Job"]] = set()  # those that need their loop; a job that it drops must end
 
 
 def context() -> Context:
@@ -59,48 +64,102 @@ def deadline_of(timeout: float | None) -> float:
     return min(inherited, time.monotonic() + max(0, min(timeout, _LONGEST_TIMEOUT)))
 
 
+def unless_deadlocked(step: tuple[Any, ...], caller: str, target: str) -> Operation[Any]:
+    """Runs a step that waits for the actor, the actors or the topic `target`, for the node `caller`.
+
+    A blocking call stalls the event loop of its thread. It raises if the target needs that loop to respond.
+    """
+    if threading.get_ident() not in waiting or (loop := asyncio._get_running_loop()) is None:
+        return (yield step)
+
+    def deadlocked() -> bool:
+        return any((job := weak()) and job.delays(loop, caller, target) for weak in _async_actor_jobs.copy())
+
+    if (result := (yield Until(time.monotonic() + _DEADLOCK_SECONDS, step, deadlocked))) is EXPIRED:
+        raise FailedPrecondition(f"this call blocks the event loop that {target} needs to respond; in async code, "
+                                 "await the same method of `aio`", "maybe-executed")
+    return result
+
+
+class Subject(NamedTuple):
+    """The actor of a job."""
+
+    member: str
+    name: str
+    variables: contextvars.Context  # the same for all its jobs
+    topic: str = ""  # of the job's message
+
+
 class Job:
     """One run of a handler. `encode` gets the result of `function`; without it, the result is dropped."""
 
     def __init__(self, context: Context, name: str, function: Callable[[], Any], encode: Callable[[Any], Any] | None,
-                 loop: asyncio.AbstractEventLoop) -> None:
+                 loop: asyncio.AbstractEventLoop, actor: Subject | None = None) -> None:
         self._context, self._name, self._function, self._encode, self._loop = context, name, function, encode, loop
+        self._actor, self._begun = actor, False
+        self._variables = contextvars.Context() if actor is None else actor.variables
 
     def run(self) -> None:
-        _current.set(self._context)
+        # Respond only outside of the variables, because the actor's next job may enter them on another thread.
         try:
-            result = self._function()
-            if not isinstance(result, dict) and hasattr(result, "__await__"):  # some dicts have every attribute
-                self._loop.call_soon_threadsafe(lambda: _tasks.add(self._loop.create_task(self._await(result))))
-            else:
-                self._answer(result)
+            result, is_async = self._variables.run(self._call)
+            if not is_async:
+                return self._answer(result)
+            if self._actor is not None:
+                _async_actor_jobs.add(weakref.ref(self, _async_actor_jobs.discard))
+            self._loop.call_soon_threadsafe(
+                lambda: _tasks.add(self._loop.create_task(self._await(result), context=self._variables)))
         except BaseException as error:
             self._fail(error)
 
-    async def _await(self, result: Awaitable[Any]) -> None:
+    def reject(self, error: Error) -> None:
+        fail(self._context, error, rejected=True)
+
+    def delays(self, loop: asyncio.AbstractEventLoop, caller: str, target: str) -> bool:
+        """Whether a call of the node `caller` to `target` waits until `loop` has run this job."""
+        if loop is not self._loop or self._actor is None:
+            return False
+        if self._actor.name == target and self._actor.member == caller:
+            return True
+        selected = self._actor.topic == target or f"{self._actor.name}/".startswith(f"{target}/")
+        return selected and not self._begun and self._context.caller == caller
+
+    def _call(self) -> tuple[Any, bool]:
+        _current.set(self._context)
+        result = self._function()
+        if not isinstance(result, dict) and hasattr(result, "__await__"):  # some dicts have every attribute
+            return result, True
+        return self._encode and self._encode(result), False
+
+    async def _await(self, awaitable: Awaitable[Any]) -> None:
         task: Any = asyncio.current_task()
-        watcher = self._loop.create_task(wait(self._cancel_with_call(task)))
+        watcher, self._begun = self._loop.create_task(wait(self._cancel_with_call(task))), True
         try:
-            self._answer(await result)
+            result = await awaitable
+            self._loop.call_soon(self._answer, self._encode and self._encode(result))
         except asyncio.CancelledError:
-            self._fail(Cancelled("the handler's task was cancelled"))
+            self._loop.call_soon(self._fail, Cancelled("the handler's task was cancelled"))
         except GeneratorExit:  # the interpreter ends
             raise
         except BaseException as error:
-            self._fail(error)
+            self._loop.call_soon(self._fail, error)
             if isinstance(error, KeyboardInterrupt) and threading.current_thread() is threading.main_thread():
                 raise  # Ctrl-C must end the program's loop
         finally:
             watcher.cancel()
             _tasks.discard(task)
+            _async_actor_jobs.discard(weakref.ref(self))
 
     def _cancel_with_call(self, task: asyncio.Task[None]) -> Operation[None]:
         yield _native.await_cancellation, self._context._job
         task.cancel()
 
-    def _answer(self, result: object) -> None:
+    def _answer(self, response: object) -> None:
         self._context._deadline = math.inf  # for the tasks that outlive the handler
-        _native.answer(self._context._job, None if self._encode is None else self._encode(result))
+        try:
+            _native.answer(self._context._job, response)
+        except Exception as error:  # the response is no buffer
+            self._fail(error)
 
     def _fail(self, error: BaseException) -> None:
         try:
@@ -119,6 +178,62 @@ def fail(context: Context, error: Error, rejected: bool = False) -> None:
     _native.fail(context._job, code, str(error).encode(errors="backslashreplace").decode(), details, rejected)
 
 
+class Pool:
+    """The threads for plain functions. A handler may wait for another one, so the pool grows."""
+
+    def __init__(self) -> None:
+        self._jobs: queue.SimpleQueue[Job] = queue.SimpleQueue()
+        self._lock = threading.Lock()
+        self._threads: set[int | None] = set()
+        self._idle = 0  # negative while jobs are queued
+        self._checked = self._progress = time.monotonic()  # the second is the last end of a job, or of a backlog
+        self._grow(1)
+
+    @property
+    def has_backlog(self) -> bool:
+        return self._idle < 0
+
+    def submit(self, job: Job) -> None:
+        with self._lock:
+            self._jobs.put(job)
+            if self._idle >= 0:
+                self._progress = time.monotonic()
+            self._idle -= 1
+            self._grow(min(-self._idle, _MAX_RUNNING - len(self._threads)))
+
+    def check(self) -> None:
+        """Replaces the threads that wait for the library, because they may wait for a queued job."""
+        if (now := time.monotonic()) < self._checked + _CHECK_SECONDS:
+            return
+        with self._lock:
+            self._checked, running = now, len(self._threads - waiting)
+            self._grow(min(-self._idle, _MAX_RUNNING - running, _MAX_THREADS - len(self._threads)))
+            if self._threads - waiting or now < self._progress + 2 * _DEADLOCK_SECONDS:
+                return
+            with contextlib.suppress(queue.Empty):
+                while self._idle < 0:
+                    self._jobs.get_nowait().reject(ResourceExhausted(
+                        f"all {len(self._threads)} threads wait for other calls, and no further one can start"))
+                    self._idle += 1
+
+    def _grow(self, count: int) -> None:
+        with contextlib.suppress(RuntimeError):  # the jobs then wait for a running thread
+            for _ in range(count):
+                thread = threading.Thread(target=self._work, name="grid-worker", daemon=True)
+                thread.start()
+                self._threads.add(thread.ident)
+                self._idle += 1
+
+    def _work(self) -> None:
+        while True:
+            self._jobs.get().run()
+            with self._lock:
+                self._progress = time.monotonic()
+                if self._idle >= _SPARE_THREADS and len(self._threads) > _MAX_RUNNING:
+                    return self._threads.remove(threading.get_ident())
+                self._idle += 1
+
+
 class Workers:
     """The threads of a process. One takes the library's events, and calls the method of a receiver that each names."""
 
@@ -126,12 +241,10 @@ class Workers:
         self._port = _native.new_port(None)
         self._receivers: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
         self._numbers = itertools.count()
-        self._jobs: queue.SimpleQueue[Job] = queue.SimpleQueue()
-        self._lock = threading.Lock()
-        self._threads = self._idle = 1  # `_idle` is negative while jobs wait
         self.loop = asyncio.new_event_loop()
-        # All three start now, because stop hooks need them at exit, when Python may refuse new threads.
-        for name, target in ("events", self._dispatch), ("loop", self.loop.run_forever), ("worker", self._work):
+        # Three threads start now, because stop hooks need them at exit, when Python may refuse new threads.
+        self._pool = Pool()
+        for name, target in ("events", self._dispatch), ("loop", self.loop.run_forever):
             threading.Thread(target=target, name=f"grid-{name}", daemon=True).start()
 
     def address_of(self, receiver: object) -> tuple[Handle, int]:
@@ -140,20 +253,14 @@ class Workers:
         return self._port, number
 
     def submit(self, job: Job, is_async: bool = False) -> None:
-        if is_async:  # its function only makes a coroutine
-            return contextvars.Context().run(job.run)
-        self._jobs.put(job)
-        with self._lock:
-            self._idle -= 1
-            # A handler may wait for another one, so the pool grows.
-            if self._idle < 0 and self._threads < _MAX_THREADS:
-                with contextlib.suppress(RuntimeError):  # the job then waits for a running thread
-                    threading.Thread(target=self._work, name="grid-worker", daemon=True).start()
-                    self._threads, self._idle = self._threads + 1, self._idle + 1
+        job.run() if is_async else self._pool.submit(job)  # an async function only makes a coroutine
 
     def _dispatch(self) -> None:
         while True:
-            self._deliver(_native.take_events(self._port, 3600))  # a call, so that no event outlives its delivery
+            # A call, so that no event outlives its delivery.
+            self._deliver(_native.take_events(self._port, _CHECK_SECONDS if self._pool.has_backlog else 3600))
+            if self._pool.has_backlog:
+                self._pool.check()
 
     def _deliver(self, events: list[tuple[Any, ...]]) -> None:
         for number, method, *arguments in events:
@@ -167,12 +274,6 @@ class Workers:
                 fail(arguments[0], error, rejected=True)
             except Exception:  # such as from an attribute of the program's actor
                 logger.exception("a job could not be started")
-
-    def _work(self) -> None:
-        while True:
-            contextvars.Context().run(self._jobs.get().run)
-            with self._lock:
-                self._idle += 1
 
 
 workers = functools.cache(Workers)
