@@ -75,3 +75,34 @@ def test_a_child_of_multiprocessing_stops_its_member_after_its_threads() -> None
             print(*(results.get(timeout=50) for _ in range(4)))
             child.join()""", free_address()) as program:
         assert program.result() == (0, "started started stopped stopped\n")
+
+
+def test_the_exit_finishes_a_mailbox_whose_methods_use_an_executor() -> None:
+    with script("""
+            import asyncio
+
+            class Writer(grid.Actor):
+                @grid.on("line")
+                async def line(self, text):
+                    await asyncio.to_thread(print, text)
+
+                async def on_stop(self):
+                    await asyncio.get_running_loop().getaddrinfo("127.0.0.1", 1)
+                    await asyncio.to_thread(print, "stopped")
+
+            node = grid.Node(local=sys.argv[1], directory="local")
+            node.host("a/writer", Writer)
+            for number in range(20):
+                node.actor("a/writer/1", policy="ack=delivered").send("line", number)""", free_address()) as program:
+        assert program.result() == (0, "".join(f"{line}\n" for line in [*range(20), "stopped"]))
+
+
+def test_a_member_serves_under_gevent() -> None:
+    pytest.importorskip("gevent")
+    with Program(sys.executable, "-c", """if True:
+            from gevent import monkey; monkey.patch_all()
+            import grid, sys
+            with grid.Node(local=sys.argv[1], directory="none") as node:
+                node.handle(grid.Handler(1, "double"))(lambda number: 2 * number)
+                print(grid.Client(sys.argv[1]).call("double", 21))""", free_address()) as program:
+        assert program.result() == (0, "42\n")

@@ -1,12 +1,12 @@
 """Runs the program's handlers: plain functions on a pool of threads, and coroutines on an event loop."""
 
 import asyncio
+import concurrent.futures
 import contextlib
 import contextvars
 import functools
 import itertools
 import math
-import os
 import queue
 import threading
 import time
@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from . import _native
 from ._endpoint import logger
 from ._errors import CLASSES, Cancelled, Error, FailedPrecondition, Internal, ResourceExhausted, Unknown
-from ._operations import EXPIRED, Handle, Operation, Until, wait, waiting
+from ._operations import EXPIRED, Handle, Operation, Until, fork_hooks, take_events, wait, waiting
 
 # Further jobs wait. The library's limits bound them: one for each actor, and a number for each handler.
 _MAX_RUNNING = 1024  # threads of the pool that do not wait for the library
@@ -178,11 +178,30 @@ def fail(context: Context, error: Error, rejected: bool = False) -> None:
     _native.fail(context._job, code, str(error).encode(errors="backslashreplace").decode(), details, rejected)
 
 
+class _Call(concurrent.futures.Future[Any]):
+    """A function for `_Executor`, and its result."""
+
+    def __init__(self, function: Callable[[], Any]) -> None:
+        super().__init__()
+        self._function = function
+
+    def run(self) -> None:
+        if self.set_running_or_notify_cancel():
+            try:
+                self.set_result(self._function())
+            except BaseException as error:
+                self.set_exception(error)
+
+    def reject(self, error: Error) -> None:
+        self.set_exception(error)
+
+
 class Pool:
     """The threads for plain functions. A handler may wait for another one, so the pool grows."""
 
-    def __init__(self) -> None:
-        self._jobs: queue.SimpleQueue[Job] = queue.SimpleQueue()
+    def __init__(self, limit: int = _MAX_THREADS) -> None:
+        self._jobs: queue.SimpleQueue[Job | _Call] = queue.SimpleQueue()
+        self._limit = limit
         self._lock = threading.Lock()
         self._threads: set[int | None] = set()
         self._idle = 0  # negative while jobs are queued
@@ -193,13 +212,13 @@ class Pool:
     def has_backlog(self) -> bool:
         return self._idle < 0
 
-    def submit(self, job: Job) -> None:
+    def submit(self, job: Job | _Call) -> None:
         with self._lock:
             self._jobs.put(job)
             if self._idle >= 0:
                 self._progress = time.monotonic()
             self._idle -= 1
-            self._grow(min(-self._idle, _MAX_RUNNING - len(self._threads)))
+            self._grow(min(-self._idle, min(_MAX_RUNNING, self._limit) - len(self._threads)))
 
     def check(self) -> None:
         """Replaces the threads that wait for the library, because they may wait for a queued job."""
@@ -234,6 +253,18 @@ class Pool:
                 self._idle += 1
 
 
+class _Executor(concurrent.futures.ThreadPoolExecutor):
+    """Serves asyncio.to_thread and name lookups. Python closes its own executors before members stop at exit."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._pool = Pool(self._max_workers)
+
+    def submit(self, function: Callable[..., Any], /, *arguments: Any, **options: Any) -> _Call:
+        self._pool.submit(call := _Call(functools.partial(function, *arguments, **options)))
+        return call
+
+
 class Workers:
     """The threads of a process. One takes the library's events, and calls the method of a receiver that each names."""
 
@@ -242,7 +273,8 @@ class Workers:
         self._receivers: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
         self._numbers = itertools.count()
         self.loop = asyncio.new_event_loop()
-        # Three threads start now, because stop hooks need them at exit, when Python may refuse new threads.
+        self.loop.set_default_executor(_Executor())
+        # Four threads start now, because stop hooks need them at exit, when Python may refuse new threads.
         self._pool = Pool()
         for name, target in ("events", self._dispatch), ("loop", self.loop.run_forever):
             threading.Thread(target=target, name=f"grid-{name}", daemon=True).start()
@@ -258,7 +290,7 @@ class Workers:
     def _dispatch(self) -> None:
         while True:
             # A call, so that no event outlives its delivery.
-            self._deliver(_native.take_events(self._port, _CHECK_SECONDS if self._pool.has_backlog else 3600))
+            self._deliver(take_events(self._port, _CHECK_SECONDS if self._pool.has_backlog else 3600))
             if self._pool.has_backlog:
                 self._pool.check()
 
@@ -277,5 +309,4 @@ class Workers:
 
 
 workers = functools.cache(Workers)
-os.register_at_fork(after_in_child=workers.cache_clear)
-os.register_at_fork(after_in_child=lambda: _current.set(None))
+fork_hooks.extend([workers.cache_clear, lambda: _current.set(None)])
