@@ -33,7 +33,7 @@ void CallList::Add(CallInFlight call, TimePoint begun, TimePoint deadline,
     if (oldest_.empty() || rank >= oldest_.rbegin()->first) return;
     oldest_.erase(std::prev(oldest_.end()));
   }
-  if (served != nullptr) {
+  if (served != nullptr && call.subroute.empty()) {
     call.handler_name = served->name;
     call.subroute = served->subroute;
   }

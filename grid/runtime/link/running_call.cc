@@ -4,6 +4,7 @@
 #include <exception>
 #include <variant>
 
+#include "handlers/internal/described_call.h"
 #include "handlers/internal/reserved_ids.h"
 #include "handlers/internal/user_code.h"
 
@@ -293,6 +294,10 @@ void RunningCall::ListIn(CallList& list, bool held) const {
   CallInFlight call{.peer = link_.caller().host, .ended = context_.cancelled()};
   if (entry().is_scheduled() && !has_permit_) call.state = CallInFlight::State::kQueued;
   if (held) call.state = CallInFlight::State::kHeld;
+  if (const auto* const described = dynamic_cast<const internal::DescribedCall*>(watcher_.get())) {
+    call.handler_name = described->message_type();
+    call.subroute = described->actor();
+  }
   list.Add(std::move(call), context_.received(), context_.deadline(), &entry());
 }
 

@@ -14,6 +14,7 @@
 #include "grid/actor/internal/topic_filter.h"
 #include "grid/base/timeouts.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/described_call.h"
 #include "handlers/internal/interceptor_chain.h"
 #include "handlers/recycling_allocator.h"
 
@@ -129,7 +130,9 @@ Buffer Encoded(LetterOutcome&& outcome, const RequestContext& context) {
 
 // One request: answered by the outcome, or when nobody wants it any more, whichever comes first.
 // Any thread.
-class DeliveryServer::Single final : public OutcomeSink, public SingleReply::Watcher {
+class DeliveryServer::Single final : public OutcomeSink,
+                                     public SingleReply::Watcher,
+                                     public DescribedCall {
  public:
   Single(DeliveryServer& server, RequestContext& context, SingleReply reply, std::string_view name,
          std::string_view type)
@@ -177,11 +180,14 @@ class DeliveryServer::Single final : public OutcomeSink, public SingleReply::Wat
     ActorRuntime& runtime = *server_.runtime_;
     if (IsTimeout(context_.received(), context_.deadline(), runtime.clock->Now()) &&
         ClaimFailure()) {
-      const std::string_view text(name_and_type_.data(), name_and_type_.size());
-      runtime.letters.CountTimeout(text.substr(0, name_bytes_), text.substr(name_bytes_));
+      runtime.letters.CountTimeout(actor(), message_type());
     }
     cancellation_.Cancel(why);
     Answer(why);
+  }
+  std::string_view actor() const override { return {name_and_type_.data(), name_bytes_}; }
+  std::string_view message_type() const override {
+    return {name_and_type_.data() + name_bytes_, name_and_type_.size() - name_bytes_};
   }
 
  private:
