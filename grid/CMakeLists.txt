@@ -108,9 +108,20 @@ if(grid_has_programs)
   grid_cold_unit(settings)
 endif()
 grid_join(admin_sources admin)
-# The page stands in a file of its own, which editors and browsers can open.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS admin/console.html)
-file(READ admin/console.html console_page)
+# The console is served as one page, so its style sheet and scripts replace the tags that name them.
+function(grid_console_file name result)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS admin/console/${name})
+  file(READ admin/console/${name} text)
+  set(${result} "${text}" PARENT_SCOPE)
+endfunction()
+grid_console_file(console.html console_page)
+grid_console_file(console.css text)
+string(REPLACE [[<link rel="stylesheet" href="console.css">]] "<style>\n${text}</style>" console_page "${console_page}")
+string(REGEX MATCHALL "[a-z_]+\\.js" scripts "${console_page}")
+foreach(script IN LISTS scripts)
+  grid_console_file(${script} text)
+  string(REPLACE "<script src=\"${script}\">" "<script>\n${text}" console_page "${console_page}")
+endforeach()
 file(
   CONFIGURE OUTPUT console_page.cc @ONLY
   CONTENT [=[#include "grid/admin/console_page.h"

@@ -6,6 +6,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
+#include "grid/base/percent_encoding.h"
 #include "grid/base/text.h"
 #include "grid/transport/origin.h"
 #include "grid/transport/upgrade.h"
@@ -25,15 +26,19 @@ std::string BearerOf(const AdminHttpRequest& request) {
 
 }  // namespace
 
-uint64_t PageRequest::Number(std::string_view key) const {
+std::string PageRequest::Text(std::string_view key) const {
   for (const absl::string_view pair : absl::StrSplit(query, '&')) {
-    const std::pair<absl::string_view, absl::string_view> parts =
+    const std::pair<absl::string_view, std::string> parts =
         absl::StrSplit(pair, absl::MaxSplits('=', 1));
-    uint64_t number = 0;
-    if (parts.first == internal::Piece(key) && absl::SimpleAtoi(parts.second, &number))
-      return number;
+    if (parts.first == internal::Piece(key))
+      return internal::PercentDecoded(parts.second).value_or(parts.second);
   }
-  return 0;
+  return {};
+}
+
+uint64_t PageRequest::Number(std::string_view key) const {
+  uint64_t number = 0;
+  return absl::SimpleAtoi(Text(key), &number) ? number : 0;
 }
 
 std::variant<PageRequest, Page> ReadPageRequest(const AdminHttpRequest& request,

@@ -32,6 +32,8 @@ struct PageRequest {
   std::string from = {};  // the sender's IP address
   bool exposed = false;   // it has arrived at a port that listens beyond loopback
 
+  // The decoded value of `key` in the query; empty if it is missing.
+  std::string Text(std::string_view key) const;
   // The value of `key` in the query; 0 if it is missing or no number.
   uint64_t Number(std::string_view key) const;
 };

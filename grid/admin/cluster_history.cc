@@ -11,9 +11,17 @@
 
 namespace grid::admin {
 
+Durations ServedDurations(const internal::MemberReport& done) {
+  Durations durations;
+  for (const internal::ReportedHandler& of : done.served) {
+    if (!of.stream && UseOf(of.handler).purpose.empty())
+      durations.Add(internal::FromReport(of).duration);
+  }
+  return durations;
+}
+
 ClusterHistory::Work ClusterHistory::WorkOf(const internal::MemberReport& done, double seconds) {
   Work work;
-  Durations durations;
   for (const internal::ReportedHandler& of : done.served) {
     // Letters count where their actors handle them, not where they arrive.
     if (!UseOf(of.handler).purpose.empty()) continue;
@@ -21,8 +29,12 @@ ClusterHistory::Work ClusterHistory::WorkOf(const internal::MemberReport& done, 
     for (const auto& [status, count] : of.errors) {
       work.errors += static_cast<double>(count) / seconds;
     }
-    if (!of.stream) durations.Add(internal::FromReport(of).duration);
   }
+  for (const auto& [reason, count] : done.rejected.value_or(std::map<std::string, uint64_t>())) {
+    work.calls += static_cast<double>(count) / seconds;
+    work.errors += static_cast<double>(count) / seconds;
+  }
+  const Durations durations = ServedDurations(done);
   const auto us = [&durations](double part) {
     return std::chrono::duration<double, std::micro>(durations.Percentile(part)).count();
   };
@@ -65,9 +77,10 @@ void ClusterHistory::Add(const internal::MemberReports& now, TimePoint at) {
                     std::min(static_cast<size_t>((at - at_) / kPeriod), kPeriods));
   } else if (before_.has_value()) {
     const double seconds = std::chrono::duration<double>(at - at_).count();
-    Period period;
+    Period period{.complete = true};
     for (const internal::MemberReport& done : Since(*before_, now).members) {
-      if (done.error.empty()) period[done.member] = WorkOf(done, seconds);
+      if (done.error.empty()) period.members[done.member] = WorkOf(done, seconds);
+      period.complete &= done.error.empty();
       if (done.member == now.members.front().member) NoteTimeouts(done, at);
     }
     periods_.push_back(std::move(period));
@@ -81,8 +94,10 @@ void ClusterHistory::Add(const internal::MemberReports& now, TimePoint at) {
 
 boost::json::object ClusterHistory::Json() const {
   std::set<std::string> names;
+  boost::json::array complete;
   for (const Period& period : periods_) {
-    for (const auto& [name, work] : period) names.insert(name);
+    for (const auto& [name, work] : period.members) names.insert(name);
+    complete.emplace_back(period.complete);
   }
   boost::json::object members;
   for (const std::string& name : names) {
@@ -90,8 +105,9 @@ boost::json::object ClusterHistory::Json() const {
     const auto add = [&](const char* key, double Work::*value) {
       boost::json::array values;
       for (const Period& period : periods_) {
-        const auto found = period.find(name);
-        values.push_back(found == period.end() ? boost::json::value() : found->second.*value);
+        const auto found = period.members.find(name);
+        values.push_back(found == period.members.end() ? boost::json::value()
+                                                       : found->second.*value);
       }
       member[key] = std::move(values);
     };
@@ -100,7 +116,9 @@ boost::json::object ClusterHistory::Json() const {
     add("median_us", &Work::median_us);
     add("p99_us", &Work::p99_us);
   }
-  return {{"seconds", kPeriod.count()}, {"members", std::move(members)}};
+  return {{"seconds", kPeriod.count()},
+          {"members", std::move(members)},
+          {"complete", std::move(complete)}};
 }
 
 }  // namespace grid::admin

@@ -16,9 +16,13 @@
 #include <vector>
 
 #include "grid/base/clock.h"
+#include "grid/base/durations.h"
 #include "grid/node/member_report.h"
 
 namespace grid::admin {
+
+// Of the requests that a member has served for the program.
+Durations ServedDurations(const internal::MemberReport& done);
 
 class ClusterHistory {
  public:
@@ -33,6 +37,7 @@ class ClusterHistory {
   // {"seconds": 10, "members": {NAME: {"calls": [...], "errors": [...], "median_us": [...], "p99_us": [...]}}}:
   // of what members serve, without the library's upkeep; the oldest period first. Calls and errors are those
   // of a second, and null stands for a period of which nothing is known. The times leave out streams.
+  // "complete" says for each period whether every member that was asked has figures in it.
   boost::json::object Json() const;
   // For ProgramReport::warnings: the handlers and kinds of the first member whose calls have mostly
   // timed out in a period of the last minute, and have not recovered since.
@@ -43,7 +48,10 @@ class ClusterHistory {
     double calls = 0, errors = 0;  // a second
     double median_us = 0, p99_us = 0;
   };
-  using Period = std::map<std::string, Work>;  // by member
+  struct Period {
+    std::map<std::string, Work> members = {};
+    bool complete = false;
+  };
 
   static Work WorkOf(const internal::MemberReport& done, double seconds);
   void NoteTimeouts(const internal::MemberReport& done, TimePoint at);

@@ -13,6 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/admin/console_page.h"
@@ -39,6 +41,9 @@ constexpr size_t kMostClients = 200;
 constexpr size_t kMostNames = 2'000;
 constexpr seconds kPatience{3};  // for the names, and for the first figures
 constexpr int kMaxResolving = 8;
+// A search reads all names from the directory's leader. Reuse them for a time that grows with that
+// work, so that open consoles do not keep the leader busy: 5 s for 100,000 names.
+constexpr std::chrono::microseconds kReusePerName{50};
 // In one event, of which there may be ten a second; and after how many without a call one is sent anyway, so
 // that a reader who has gone is noticed.
 constexpr size_t kMostCalls = 50;
@@ -50,6 +55,10 @@ Page Json(const json::object& object) {
 
 Page Failure(int status, const absl::Status& why) {
   return {.status = status, .body = internal::Escaped(std::string(why.message())) + "\n"};
+}
+
+int64_t MillisecondsSince(TimePoint then) {
+  return std::chrono::duration_cast<std::chrono::milliseconds>(RealClock()->Now() - then).count();
 }
 
 // Empty where `value` has no such text.
@@ -101,8 +110,11 @@ asio::awaitable<void> Console::Watch() {
     if (!sleeps_ && subject_.IsRunning()) {
       co_await Collect();
     } else {
+      totals_ = {};
+      done_ = {};
       RecordOwnCalls();
     }
+    if (names_at_ < clock->Now() - std::chrono::minutes(1)) names_ = {};
     if (stopped_) break;
     if (seconds_ > 0) first_figures_.expires_after(seconds(0));
     pause_.expires_after(seconds_ > 0 ? kWatched : kFirstPeriod);
@@ -122,6 +134,7 @@ void Console::RecordOwnCalls() {
   internal::MemberReports own;
   own.members.push_back(
       internal::ServedCallsOf(subject_.manager(), node != nullptr ? &node->actors() : nullptr));
+  if (!subject_.manager().Peers().empty()) own.members.push_back({.error = "not asked"});
   history_.Add(own, RealClock()->Now());
 }
 
@@ -148,10 +161,13 @@ asio::awaitable<void> Console::Collect() {
   others_due_ = at + kWatched;
   std::vector<internal::MemberReport> others = co_await internal::AskOthers(subject_.manager());
   // Cluster may have stored a newer report meanwhile, which can't be subtracted from this one.
-  if (RealClock()->Now() > std::exchange(others_due_, TimePoint::max())) totals_ = {};
+  if (RealClock()->Now() > std::exchange(others_due_, TimePoint::max())) {
+    totals_ = {};
+    done_ = {};
+  }
   std::move(others.begin(), others.end(), std::back_inserter(now.members));
   if (!totals_.members.empty()) {
-    done_ = Since(totals_, now);
+    done_.Set(ForPublicPage(Since(totals_, now)), at);
     seconds_ = std::chrono::duration<double>(at - at_).count();
   }
   history_.Add(now, at);
@@ -176,7 +192,6 @@ asio::awaitable<Page> Console::Cluster() {
   const std::shared_ptr<Clock> clock = RealClock();
   looked_ = clock->Now();
   if (std::exchange(sleeps_, false)) {
-    totals_ = done_ = {};
     seconds_ = 0;
     first_figures_.expires_after(subject_.IsRunning() ? kPatience : seconds(0));
     pause_.cancel();
@@ -199,12 +214,13 @@ asio::awaitable<Page> Console::Cluster() {
   cluster["directory"] = node != nullptr;
   cluster["operable"] = operations_.has_token();
   cluster["seconds"] = seconds_;
-  cluster["reports"] = CallsJson(ForPublicPage(done_)).at("members");
+  cluster["age_ms"] = done_.json().empty() ? 0 : MillisecondsSince(at_);
+  cluster["reports"] = done_.json();
   cluster["history"] = history_.Json();
   co_return Json(cluster);
 }
 
-asio::awaitable<Page> Console::Names() {
+asio::awaitable<Page> Console::Names(const PageRequest& request) {
   const Node* const node = subject_.member();
   if (node == nullptr) {
     Page none{.status = 404,
@@ -215,6 +231,10 @@ asio::awaitable<Page> Console::Names() {
     Page later{.status = 503, .body = "not ready: " + internal::PublicReason(ready) + "\n"};
     co_return later;
   }
+  const std::string search = absl::AsciiStrToLower(request.Text("search"));
+  if (names_.complete && !names_.stale &&
+      RealClock()->Now() < names_at_ + kReusePerName * std::ssize(names_.entries))
+    co_return NamesPage(search);
   if (resolving_ == kMaxResolving) {
     Page busy{
         .status = 503,
@@ -230,11 +250,25 @@ asio::awaitable<Page> Console::Names() {
                 .body = "can't read the directory: " + internal::ErrorKind(found.status()) + "\n"};
     co_return failed;
   }
-  const bool complete = found->complete && found->entries.size() <= kMostNames;
-  if (found->entries.size() > kMostNames) {
-    found->entries.erase(found->entries.begin() + kMostNames, found->entries.end());
+  names_ = *std::move(found);
+  names_at_ = RealClock()->Now();
+  co_return NamesPage(search);
+}
+
+Page Console::NamesPage(const std::string& search) const {
+  std::vector<Entry> first;
+  size_t matches = 0;
+  for (const Entry& entry : names_.entries) {
+    if (!absl::StrContains(absl::AsciiStrToLower(entry.name.text()), search)) continue;
+    if (++matches <= kMostNames) first.push_back(entry);
   }
-  co_return Json({{"names", EntriesToJson(found->entries)}, {"complete", complete}});
+  return Json({{"names", EntriesToJson(first)},
+               {"complete", names_.complete && matches <= kMostNames},
+               {"matches", matches},
+               {"total", names_.entries.size()},
+               {"rebuilding", !names_.complete},
+               {"stale", names_.stale},
+               {"age_ms", MillisecondsSince(names_at_)}});
 }
 
 asio::awaitable<Page> Console::Calls(const PageRequest& request) {

@@ -13,8 +13,10 @@
 #include "grid/admin/admin_server.h"
 #include "grid/admin/cluster_history.h"
 #include "grid/admin/operations.h"
+#include "grid/admin/recent_reports.h"
 #include "grid/admin/subject.h"
 #include "grid/base/clock.h"
+#include "grid/directory/directory.h"
 #include "grid/node/call_trace.h"
 #include "grid/node/member_report.h"
 
@@ -38,12 +40,16 @@ class Console {
   // The page itself, which reads those that follow.
   static Page Frame();
   // {"local", "seconds", "majority", "members", "problems", "reports", "history"}: as `gridctl status --json`
-  // has it; "reports" as `gridctl handlers --all --json`, for the last `seconds`; and ClusterHistory::Json.
+  // has it; "reports" as RecentReports has them, for the last `seconds`; and ClusterHistory::Json.
   // "directory": the node has one. "operable": there is an admin token. "clients": the first 200 callers of this node that are no members,
   // as {"name", "address", "role", "subject"}; "more_clients" counts the others.
+  // "age_ms": how long ago the reports were collected.
   boost::asio::awaitable<Page> Cluster();
-  // {"names", "complete"}: as `gridctl names --json`, the first 2,000.
-  boost::asio::awaitable<Page> Names();
+  // {"names", "complete"}: as `gridctl names --json`, the first 2,000 that contain the query's `search`
+  // in any case. "matches" and "total" count those and all names. "age_ms" is the age of the list, and
+  // "stale" says that it is older still, because the directory is unreachable. While "rebuilding", members
+  // still re-register their names.
+  boost::asio::awaitable<Page> Names(const PageRequest& request);
   // Calls as they end, each as `gridctl trace --json`, in lists of up to 50 and with how many were left out:
   // events {"calls", "missed", "problems"}. The query: handler=N, errors=1, slower_us=N.
   boost::asio::awaitable<Page> Calls(const PageRequest& request);
@@ -57,6 +63,7 @@ class Console {
   boost::asio::awaitable<void> Collect();
   internal::MemberReports OwnReport() const;
   void RecordOwnCalls();
+  Page NamesPage(const std::string& search) const;
   boost::asio::awaitable<std::string> NextEvent(std::shared_ptr<internal::CallTrace> trace) const;
 
   const Subject& subject_;
@@ -68,11 +75,13 @@ class Console {
   internal::MemberReports totals_;  // the newest
   TimePoint at_;
   TimePoint others_due_ = TimePoint::max();  // while Collect waits for the other members
-  internal::MemberReports done_;             // since those before
+  RecentReports done_;                       // since those before
   double seconds_ = 0;                       // what `done_` covers; 0: nothing yet
   ClusterHistory history_;
   TimePoint looked_ = TimePoint::min();  // when the page was last read
-  int resolving_ = 0;                    // requests for the names that wait for the directory
+  Resolution names_;                     // the last that was read, while the console is in use
+  TimePoint names_at_;
+  int resolving_ = 0;  // requests for the names that wait for the directory
 };
 
 }  // namespace grid::admin

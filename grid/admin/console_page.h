@@ -1,4 +1,4 @@
-// console.html, as the build puts it into the library.
+// The files of grid/admin/console as one page, which the build puts into the library.
 #ifndef GRID_GRID_ADMIN_CONSOLE_PAGE_H_
 #define GRID_GRID_ADMIN_CONSOLE_PAGE_H_
 

@@ -4,6 +4,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
+#include "grid/admin/operation.h"
 #include "grid/admin/report/stats_format.h"
 #include "grid/admin/report/text_table.h"
 #include "grid/base/error_kind.h"
@@ -36,6 +37,9 @@ internal::ProgramReport Subject::ReportProgram() const {
     return Shortened(internal::Escaped(std::string(text)), /*width=*/200);
   };
   internal::ProgramReport report{.name = bounded(program_), .version = bounded(version_)};
+  for (const auto& [name, level] : LogLevels()) {
+    if (log_ != nullptr && log_->level() == level) report.log_level = name;
+  }
   if (program_ready_ != nullptr) {
     const absl::Status ready = Ready();
     report.ready = ready.ok();

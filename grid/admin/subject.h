@@ -4,6 +4,7 @@
 #define GRID_GRID_ADMIN_SUBJECT_H_
 
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "absl/status/status.h"
@@ -23,6 +24,7 @@ class Subject {
         node_(node),
         program_ready_(options.ready),
         program_metrics_(options.metrics),
+        log_(options.log),
         program_(options.program),
         version_(options.version),
         max_metric_subroutes_(options.max_metric_subroutes) {}
@@ -49,6 +51,7 @@ class Subject {
   const Node* const node_;
   const std::function<absl::Status()> program_ready_;
   const std::function<void(MetricsSink&)> program_metrics_;
+  const std::shared_ptr<const LeveledLog> log_;  // may be null
   const std::string program_, version_;
   const size_t max_metric_subroutes_;
 };

@@ -17,7 +17,6 @@
 #include "grid/base/error_kind.h"
 #include "grid/directory/internal/etcd/refused_writes.h"
 #include "grid/node/compared_settings.h"
-#include "grid/runtime/link/handler_calls.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
 #include "grid/version.h"
@@ -48,7 +47,7 @@ ReportedCalls ToReport(const CallsInFlight& calls) {
   ReportedCalls reported{.silent_io_threads = calls.silent_io_threads};
   for (const CallInFlight& call : calls.oldest) {
     reported.oldest.push_back({.handler = call.handler.value(),
-                               .name = call.handler_name,
+                               .name = ReportedText(call.handler_name),
                                .subroute = ReportedText(call.subroute),
                                .peer = ReportedText(call.peer),
                                .state = std::string(grid::NameOf(call.state)),
@@ -109,6 +108,26 @@ ReportedHandler ToReport(const HandlerStats& stats) {
           .concurrency_limit = stats.concurrency_limit,
           .name = stats.name,
           .stream = stats.stream};
+}
+
+// Leaves out the reasons that the errors of a handler or an actor include, such as overload.
+std::map<std::string, uint64_t> RejectedCalls(const ManagerStats& stats,
+                                              const ActorSystem* actors) {
+  std::map<std::string, uint64_t> rejected;
+  for (const auto* counts : {&stats.total.drops, &stats.refused}) {
+    for (const char* reason : {"unknown-handler", "stateless-stream", "inflight-limit-in",
+                               "draining", "http-unknown-handler", "http-denied", "http-bad-json",
+                               "http-body-too-large", "http-buffered-limit"}) {
+      if (const auto found = counts->find(reason); found != counts->end()) rejected.insert(*found);
+    }
+  }
+  if (actors == nullptr) return rejected;
+  const auto& counters = SystemCore::Of(*actors).runtime().counters;
+  rejected["mailbox-full"] =
+      counters.Sum(&ActorStats::rejected_full) + counters.Sum(&ActorStats::waiting_rejected);
+  rejected["unknown-message-type"] = counters.Sum(&ActorStats::unknown_type);
+  rejected["delivery-limit"] = counters.Sum(&ActorStats::delivery_limit);
+  return rejected;
 }
 
 MemberReport ReportIn(absl::StatusOr<MemberReports> answer, const std::string& member) {
@@ -191,7 +210,9 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
                       .certificate_warning_days = stats.certificate_warning_days,
                       .setting_problems = stats.setting_problems,
                       .cluster = CoreAccess::Of(manager)->context().options.cluster,
-                      .blocked_io_threads = stats.blocked_io_threads};
+                      .blocked_io_threads = stats.blocked_io_threads,
+                      .rejected = RejectedCalls(stats, actors),
+                      .saturated = stats.saturated_io_threads > 0};
   if (absl::IsPermissionDenied(
           RefusedWrites::OfProcess().Error(CoreAccess::Of(manager)->context().clock->Now())))
     report.program.warnings.emplace_back("may not write a key in etcd; its log names the key");
@@ -241,11 +262,8 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
 }
 
 MemberReport ServedCallsOf(const Manager& manager, const ActorSystem* actors) {
-  const auto core = CoreAccess::Of(manager);
-  const auto& context = core->context();
-  ManagerStats stats;
-  if (context.calls != nullptr) context.calls->AddTo(*context.workers, &stats);
-  MemberReport report{.member = manager.local()};
+  const ManagerStats stats = manager.Stats();
+  MemberReport report{.member = manager.local(), .rejected = RejectedCalls(stats, actors)};
   for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
   if (actors == nullptr) return report;
   for (const HandlerStats& of : SystemCore::Of(*actors).MessageCounts()) {

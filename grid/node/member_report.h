@@ -102,7 +102,8 @@ struct ProgramReport {
   std::map<std::string, std::string> metrics = {};  // series and values, as /metrics writes them
   uint64_t more_metrics = 0;                        // series that were left out
   std::vector<std::string> warnings = {};  // as `problems`; missing in release 0.5 and earlier
-  MSGPACK_DEFINE_MAP(name, version, ready, problems, metrics, more_metrics, warnings);
+  std::string log_level = {};  // empty if it is fixed; missing in release 0.11 and earlier
+  MSGPACK_DEFINE_MAP(name, version, ready, problems, metrics, more_metrics, warnings, log_level);
 };
 // As StuckHandlers.
 struct ReportedStuck {
@@ -152,11 +153,15 @@ struct MemberReport {
   uint64_t blocked_io_threads = 0;
   std::map<std::string, uint64_t> stuck_actors = {};  // as ActorStats::stuck_by_name
   uint64_t more_stuck_actors = 0;
+  // The following are missing in release 0.11 and earlier.
+  // Calls that were rejected before a row of `served` counted them, by reason.
+  std::optional<std::map<std::string, uint64_t>> rejected = {};
+  bool saturated = false;       // the last of `setting_problems` is about a saturated I/O thread
   std::string error_kind = {};  // of `error`, set by the member that has asked; not sent
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
                      directory, certificate_days, certificate_warning_days, setting_problems,
                      cluster, program, stuck, more_stuck, in_flight, denied, blocked_io_threads,
-                     stuck_actors, more_stuck_actors);
+                     stuck_actors, more_stuck_actors, rejected, saturated);
 };
 
 struct ReportsQuestion {
@@ -186,7 +191,7 @@ void AddProgramReport(ProgramReport program, MemberReport& report);
 
 // Of this process. `actors`: null where there are none.
 MemberReport ReportOf(const Manager& manager, const ActorSystem* actors);
-// Only its `member` and `served`, which visits no actor and no peer.
+// Only its `member`, `served` and `rejected`, which visits no actor.
 MemberReport ServedCallsOf(const Manager& manager, const ActorSystem* actors);
 // Of all others, who are asked at once, within a second; within two for their calls. On a strand.
 asio::awaitable<std::vector<MemberReport>> AskOthers(Manager& manager,

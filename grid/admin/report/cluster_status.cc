@@ -224,15 +224,61 @@ std::map<std::string, internal::SettingDifference> DifferencesOf(const ClusterRe
   return differences;
 }
 
-void AddDirectoryProblems(const MemberReports& reports, std::vector<std::string>& problems) {
-  const internal::DirectoryReport queried = DirectoryOf(reports);
-  if (!queried.voters.empty() && queried.leader.empty()) {
-    problems.emplace_back("the directory has no leader; it needs a majority of its voters");
+struct Finding {
+  enum Kind {
+    kProblem,
+    kPeak,     // listed with the problems, but it passes when the load falls
+    kWarning,  // needs no action by itself
+  };
+
+  std::string text = {};
+  std::vector<std::string> members = {};  // those at fault; none if it concerns the whole cluster
+  Kind kind = kProblem;
+};
+using Findings = std::vector<Finding>;
+
+// `what` continues a sentence that begins with the member's name.
+Finding About(const std::string& member, const std::string& what,
+              Finding::Kind kind = Finding::kProblem) {
+  return {absl::StrCat(internal::Quoted(member), " ", what), {member}, kind};
+}
+
+// By name, with a member that lists it. The view forgets a member that is down, and never has one
+// that did not start.
+std::map<std::string, std::string> AbsentMembers(const ClusterReport& report,
+                                                 const MemberReports& reports) {
+  std::map<std::string, std::string> listed_by;
+  for (const MemberReport& member : reports.members) {
+    for (const std::string& name : member.directory.absent) listed_by.emplace(name, member.member);
   }
+  for (const ReportedMember& member : report.members) listed_by.erase(member.name);
+  return listed_by;
+}
+
+// A refused connection counts against the member that refuses it, unless half of the members refuse
+// the one that dials. A member that is only down has its own line.
+void AddRefusals(const MemberReport& dialler, const std::set<std::string>& members,
+                 Findings& findings) {
+  const auto refusals = static_cast<size_t>(absl::c_count_if(dialler.links, WasRefused));
+  for (const internal::ReportedLink& link : dialler.links) {
+    if (!WasRefused(link)) continue;
+    findings.push_back(
+        About(dialler.member, absl::StrCat("can't connect to ", internal::Quoted(link.peer), ": ",
+                                           internal::Quoted(link.error))));
+    if (2 * refusals < members.size() && members.contains(link.peer))
+      findings.back().members = {link.peer};
+  }
+}
+
+void AddDirectoryProblems(const MemberReports& reports, const std::set<std::string>& members,
+                          Findings& findings) {
+  const internal::DirectoryReport queried = DirectoryOf(reports);
+  if (!queried.voters.empty() && queried.leader.empty())
+    findings.push_back({"the directory has no leader; it needs a majority of its voters"});
   for (const MemberReport& member : reports.members) {
     const internal::DirectoryReport& directory = member.directory;
     const auto add = [&](const std::string& what) {
-      problems.push_back(absl::StrCat(internal::Quoted(member.member), " ", what));
+      findings.push_back(About(member.member, what));
     };
     if (!directory.problem.empty()) add("is blocked: " + internal::Quoted(directory.problem));
     if (!directory.etcd_problem.empty())
@@ -259,12 +305,7 @@ void AddDirectoryProblems(const MemberReports& reports, std::vector<std::string>
     if (!directory.strangers.empty()) {
       add("finds another cluster at the address of " + QuotedList(directory.strangers));
     }
-    for (const internal::ReportedLink& link : member.links) {
-      // A member that is only down has its own line.
-      if (!WasRefused(link)) continue;
-      add(absl::StrCat("can't connect to ", internal::Quoted(link.peer), ": ",
-                       internal::Quoted(link.error)));
-    }
+    AddRefusals(member, members, findings);
     if (directory.watches_interrupted > 0) {
       add(absl::StrCat("has ", directory.watches_interrupted,
                        " watches that have lost the directory and see no changes"));
@@ -272,89 +313,61 @@ void AddDirectoryProblems(const MemberReports& reports, std::vector<std::string>
   }
 }
 
-// The view forgets a member that is down, and never has one that did not start.
-void AddAbsentMembers(const ClusterReport& report, const MemberReports& reports,
-                      std::vector<std::string>& problems) {
-  std::map<std::string, std::string> listed_by;
-  for (const MemberReport& member : reports.members) {
-    for (const std::string& name : member.directory.absent) listed_by.emplace(name, member.member);
+void AddReportedProblems(const MemberReport& member, Findings& findings) {
+  const auto add = [&](const std::string& what) { findings.push_back(About(member.member, what)); };
+  if (member.blocked_io_threads > 0)
+    add("has a blocked I/O thread; look for a handler, coroutine or completion that blocks there");
+  for (const internal::ReportedStuck& of : member.stuck) {
+    add(absl::StrCat("has ", of.calls, of.calls == 1 ? " call" : " calls", " stuck in handler ",
+                     HandlerTitle({.handler = of.handler, .name = of.name}),
+                     of.subroute.empty() ? "" : " on subroute " + internal::Quoted(of.subroute),
+                     ", up to ", TimeText(seconds(of.overdue_ms / 1000)),
+                     " past the deadline or cancellation; an operator can list them with gridctl "
+                     "calls --all"));
   }
-  for (const ReportedMember& member : report.members) listed_by.erase(member.name);
-  for (const auto& [name, member] : listed_by) {
-    problems.push_back(absl::StrCat(internal::Quoted(name), " is absent, although ",
-                                    internal::Quoted(member), " lists it; ",
-                                    AdviceOnMissing(reports, name, "start")));
+  if (member.more_stuck > 0) {
+    add(absl::StrCat(
+        "has stuck calls on ", member.more_stuck,
+        " more handlers or subroutes; an operator can list them with gridctl calls --all"));
   }
-}
-
-void AddReportedProblems(const MemberReports& reports, std::vector<std::string>& problems) {
-  for (const MemberReport& member : reports.members) {
-    const std::string name = internal::Quoted(member.member);
-    if (member.blocked_io_threads > 0) {
-      problems.push_back(name +
-                         " has a blocked I/O thread; look for a handler, coroutine or completion "
-                         "that blocks there");
-    }
-    for (const internal::ReportedStuck& of : member.stuck) {
-      problems.push_back(
-          absl::StrCat(name, " has ", of.calls, of.calls == 1 ? " call" : " calls",
-                       " stuck in handler ", HandlerTitle({.handler = of.handler, .name = of.name}),
-                       of.subroute.empty() ? "" : " on subroute " + internal::Quoted(of.subroute),
-                       ", up to ", TimeText(seconds(of.overdue_ms / 1000)),
-                       " past the deadline or cancellation; an operator can list them with gridctl "
-                       "calls --all"));
-    }
-    if (member.more_stuck > 0) {
-      problems.push_back(absl::StrCat(
-          name, " has stuck calls on ", member.more_stuck,
-          " more handlers or subroutes; an operator can list them with gridctl calls --all"));
-    }
-    for (const auto& [actor, overdue_ms] : member.stuck_actors) {
-      problems.push_back(
-          absl::StrCat(name, " has the actor ", internal::Quoted(actor), " stuck in a call, ",
-                       TimeText(seconds(overdue_ms / 1000)),
-                       " past the deadline; check the disk, lock or service that it waits for"));
-    }
-    if (member.more_stuck_actors > 0) {
-      problems.push_back(
-          absl::StrCat(name, " has ", member.more_stuck_actors, " more stuck actors"));
-    }
-    const double warned_of =
-        member.certificate_warning_days.value_or(internal::kCertificateWarningDays);
-    if (const double days = member.certificate_days.value_or(warned_of); days < warned_of) {
-      problems.push_back(name + " " + internal::CertificateProblem(days));
-    }
-    for (const std::string& problem : member.program.problems) {
-      problems.push_back(name + " " + internal::Escaped(problem));
-    }
-    for (const std::string& problem : member.setting_problems) {
-      problems.push_back(name + ": " + internal::Escaped(problem));
-    }
+  for (const auto& [actor, overdue_ms] : member.stuck_actors) {
+    add(absl::StrCat("has the actor ", internal::Quoted(actor), " stuck in a call, ",
+                     TimeText(seconds(overdue_ms / 1000)),
+                     " past the deadline; check the disk, lock or service that it waits for"));
+  }
+  if (member.more_stuck_actors > 0)
+    add(absl::StrCat("has ", member.more_stuck_actors, " more stuck actors"));
+  const double warned_of =
+      member.certificate_warning_days.value_or(internal::kCertificateWarningDays);
+  if (const double days = member.certificate_days.value_or(warned_of); days < warned_of)
+    add(internal::CertificateProblem(days));
+  for (const std::string& problem : member.program.problems) add(internal::Escaped(problem));
+  for (const std::string& problem : member.setting_problems) {
+    const bool is_peak = member.saturated && &problem == &member.setting_problems.back();
+    findings.push_back({internal::Quoted(member.member) + ": " + internal::Escaped(problem),
+                        {member.member},
+                        is_peak ? Finding::kPeak : Finding::kProblem});
   }
 }
 
-// Findings that need no action by themselves. Long polls, for example, may time out by design.
-std::vector<std::string> WarningsOf(const ClusterReport& report, const MemberReports& reports) {
-  std::vector<std::string> warnings;
-  for (const auto& [key, difference] : DifferencesOf(report, reports)) {
-    if (difference.is_warning) warnings.push_back(difference.text);
-  }
+// Long polls, for example, may time out by design.
+void AddWarnings(const ClusterReport& report, const MemberReports& reports, Findings& findings) {
+  const auto add = [&](const std::string& member, const std::string& what) {
+    findings.push_back(About(member, what, Finding::kWarning));
+  };
   for (const ReportedMember& member : report.members) {
-    const std::string name = internal::Quoted(member.name);
     if (member.state == "down") {
       if (TimeSinceDeparture(reports, member.name) >= kDepartureIsProblemFor)
-        warnings.push_back(name + " has left in good order");
+        add(member.name, "has left in good order");
     } else if (member.state != "suspect" &&
                Metric(report, member, "processor").value_or(0) >= kMuch) {
-      warnings.push_back(name + " has high CPU usage on its machine; see gridctl top");
+      add(member.name, "has high CPU usage on its machine; see gridctl top");
     }
   }
   for (const MemberReport& member : reports.members) {
-    for (const std::string& warning : member.program.warnings) {
-      warnings.push_back(internal::Quoted(member.member) + " " + internal::Escaped(warning));
-    }
+    for (const std::string& warning : member.program.warnings)
+      add(member.member, internal::Escaped(warning));
   }
-  return warnings;
 }
 
 // Empty if the member has reported, was not asked, or serves no reports.
@@ -389,6 +402,60 @@ const char* AdviceOnJoining(const MemberReports& reports, const std::string& mem
          "use one etcd, because separate ones can have the same id";
 }
 
+Findings FindingsOf(const ClusterReport& report, const MemberReports& reports) {
+  Findings findings;
+  // The differences come first, because they cause many of the other problems.
+  for (const auto& [key, difference] : DifferencesOf(report, reports)) {
+    findings.push_back({difference.text, difference.odd_members,
+                        difference.is_warning ? Finding::kWarning : Finding::kProblem});
+  }
+  if (!report.majority) {
+    findings.push_back(
+        {"the queried node is in a minority, so it can't register names or start actors; check the "
+         "network and the other members"});
+    if (!reports.members.empty()) findings.back().members = {reports.members.front().member};
+  }
+  std::set<std::string> members;
+  for (const ReportedMember& member : report.members) {
+    const auto add = [&](const std::string& what) { findings.push_back(About(member.name, what)); };
+    members.insert(member.name);
+    if (member.state == "joining")
+      add(absl::StrCat("is still joining", AdviceOnJoining(reports, member.name)));
+    if (member.state == "suspect") add("does not respond; check its process and the network");
+    if (member.state == "leaving") add("is draining");
+    if (member.state == "down") {
+      const auto departed = TimeSinceDeparture(reports, member.name);
+      if (!departed.has_value()) {
+        add("is down; " + AdviceOnMissing(reports, member.name, "restart"));
+      } else if (*departed < kDepartureIsProblemFor) {
+        add("is down: it has just left in good order");
+      }
+    }
+    if (member.state == "down" || member.state == "suspect") continue;
+    const Reach reach = ReachOf(reports, member.name);
+    if (!reach.not_from.empty()) {
+      add("is unreachable from " + absl::StrJoin(reach.not_from, ", ") +
+          "; the log of the dialling node has the reason");
+    } else if (const std::string why = WhyNoReport(reports, member.name);
+               !why.empty() && member.state != "leaving") {
+      add("did not report (" + internal::Escaped(why) +
+          "); check whether its process is frozen or overloaded");
+    }
+    if (Metric(report, member, "memory").value_or(0) >= kMuch)
+      add("is low on memory; see gridctl top");
+  }
+  for (const auto& [name, lister] : AbsentMembers(report, reports)) {
+    members.insert(name);
+    findings.push_back(
+        About(name, absl::StrCat("is absent, although ", internal::Quoted(lister), " lists it; ",
+                                 AdviceOnMissing(reports, name, "start"))));
+  }
+  AddDirectoryProblems(reports, members, findings);
+  for (const MemberReport& member : reports.members) AddReportedProblems(member, findings);
+  AddWarnings(report, reports, findings);
+  return findings;
+}
+
 void AddReportToJson(const MemberReport& own, boost::json::object& out) {
   out["version"] = internal::Quoted(own.version);
   out["errors"] = FailedCalls(own);
@@ -408,6 +475,7 @@ void AddReportToJson(const MemberReport& own, boost::json::object& out) {
   if (!program.name.empty()) out["program"] = program.name;
   if (!program.version.empty()) out["program_version"] = program.version;
   if (program.ready.has_value()) out["ready"] = *program.ready;
+  if (!program.log_level.empty()) out["log_level"] = program.log_level;
   if (program.more_metrics > 0) out["more_metrics"] = program.more_metrics;
   if (program.metrics.empty()) return;
   boost::json::object& metrics = out["metrics"].emplace_object();
@@ -532,47 +600,9 @@ MemberReports ForPublicPage(MemberReports reports) {
 
 std::vector<std::string> ProblemsOf(const ClusterReport& report, const MemberReports& reports) {
   std::vector<std::string> problems;
-  // The differences come first, because they cause many of the other problems.
-  for (const auto& [key, difference] : DifferencesOf(report, reports)) {
-    if (!difference.is_warning) problems.push_back(difference.text);
+  for (Finding& finding : FindingsOf(report, reports)) {
+    if (finding.kind != Finding::kWarning) problems.push_back(std::move(finding.text));
   }
-  if (!report.majority) {
-    problems.emplace_back(
-        "the queried node is in a minority, so it can't register names or start actors; check the "
-        "network and the other members");
-  }
-  for (const ReportedMember& member : report.members) {
-    const auto add = [&](const std::string& what) {
-      problems.push_back(absl::StrCat(internal::Quoted(member.name), " ", what));
-    };
-    if (member.state == "joining")
-      add(absl::StrCat("is still joining", AdviceOnJoining(reports, member.name)));
-    if (member.state == "suspect") add("does not respond; check its process and the network");
-    if (member.state == "leaving") add("is draining");
-    if (member.state == "down") {
-      const auto departed = TimeSinceDeparture(reports, member.name);
-      if (!departed.has_value()) {
-        add("is down; " + AdviceOnMissing(reports, member.name, "restart"));
-      } else if (*departed < kDepartureIsProblemFor) {
-        add("is down: it has just left in good order");
-      }
-    }
-    if (member.state == "down" || member.state == "suspect") continue;
-    const Reach reach = ReachOf(reports, member.name);
-    if (!reach.not_from.empty()) {
-      add("is unreachable from " + absl::StrJoin(reach.not_from, ", ") +
-          "; the log of the dialling node has the reason");
-    } else if (const std::string why = WhyNoReport(reports, member.name);
-               !why.empty() && member.state != "leaving") {
-      add("did not report (" + internal::Escaped(why) +
-          "); check whether its process is frozen or overloaded");
-    }
-    if (Metric(report, member, "memory").value_or(0) >= kMuch)
-      add("is low on memory; see gridctl top");
-  }
-  AddAbsentMembers(report, reports, problems);
-  AddDirectoryProblems(reports, problems);
-  AddReportedProblems(reports, problems);
   return problems;
 }
 
@@ -599,8 +629,9 @@ std::string ClusterStatusText(const ClusterReport& report, WallTime now,
            ProgramMetricsText(reports);
   }
   std::vector<std::string> lines = ProblemsOf(report, reports);
-  for (const std::string& warning : WarningsOf(report, reports))
-    lines.push_back("warning: " + warning);
+  for (const Finding& finding : FindingsOf(report, reports)) {
+    if (finding.kind == Finding::kWarning) lines.push_back("warning: " + finding.text);
+  }
   if (!lines.empty()) absl::StrAppend(&text, "\n", absl::StrJoin(lines, "\n"), "\n");
   return text;
 }
@@ -622,13 +653,17 @@ boost::json::object ClusterStatusJson(const ClusterReport& report, WallTime now,
     if (reach.round_trip.count() > 0) out["round_trip_us"] = reach.round_trip.count();
     if (differs_in.contains(member.name)) out["differs_in"] = differs_in[member.name];
   }
-  boost::json::array problems;
-  for (const std::string& problem : ProblemsOf(report, reports)) problems.emplace_back(problem);
-  boost::json::object status{{"majority", report.majority},
-                             {"members", std::move(members)},
-                             {"problems", std::move(problems)}};
-  boost::json::array& warnings = status["warnings"].emplace_array();
-  for (const std::string& warning : WarningsOf(report, reports)) warnings.emplace_back(warning);
+  boost::json::array problems, warnings, findings, absent;
+  for (const auto& [text, concerned, kind] : FindingsOf(report, reports)) {
+    (kind == Finding::kWarning ? warnings : problems).emplace_back(text);
+    findings.push_back({{"text", text},
+                        {"severity", kind == Finding::kProblem ? "problem" : "warning"},
+                        {"members", boost::json::array(concerned.begin(), concerned.end())}});
+  }
+  for (const auto& [name, lister] : AbsentMembers(report, reports)) absent.emplace_back(name);
+  boost::json::object status{{"majority", report.majority},     {"members", std::move(members)},
+                             {"problems", std::move(problems)}, {"warnings", std::move(warnings)},
+                             {"findings", std::move(findings)}, {"absent", std::move(absent)}};
   if (const internal::DirectoryReport directory = DirectoryOf(reports); !directory.voters.empty()) {
     boost::json::array voters;
     for (const std::string& voter : directory.voters) voters.emplace_back(internal::Quoted(voter));

@@ -33,11 +33,12 @@ std::vector<std::string> ProblemsOf(const internal::ClusterReport& report,
 // The table without its empty columns, the programs' metrics, and what is wrong.
 std::string ClusterStatusText(const internal::ClusterReport& report, WallTime now,
                               const internal::MemberReports& reports = {});
-// {"members", "problems", "warnings", "majority", "cluster", and "leader" and "voters" of a hosted
-// directory}.
+// {"members", "problems", "warnings", "findings", "absent", "majority", "cluster", and "leader" and
+// "voters" of a hosted directory}. "findings" has the problems and warnings again, as {"text",
+// "severity", "members"}. "absent" names the listed members that "members" lacks.
 // The members are as MembersToJson has them, with these fields where they are known: "up_seconds",
 // "version", "round_trip_us", "errors", "certificate_days", "program", "program_version", "ready",
-// "metrics", "more_metrics", "stuck", "stuck_actors" and "differs_in".
+// "log_level", "metrics", "more_metrics", "stuck", "stuck_actors" and "differs_in".
 boost::json::object ClusterStatusJson(const internal::ClusterReport& report, WallTime now,
                                       const internal::MemberReports& reports = {});
 

@@ -211,12 +211,15 @@ MemberReports Since(const MemberReports& earlier, MemberReports now) {
       // All that it has done would look like the work of this time.
       member.served.clear();
       member.called.clear();
+      member.rejected.reset();
       for (internal::ReportedLink& link : member.links) link.bytes_in = link.bytes_out = 0;
       if (member.error.empty()) member.error = "counted from now on";
       continue;
     }
     Subtract(before->served, &member.served);
     Subtract(before->called, &member.called);
+    if (before->rejected.has_value() && member.rejected.has_value())
+      Subtract(*before->rejected, &*member.rejected);
     for (internal::ReportedLink& link : member.links) {
       const auto earlier_link =
           std::find_if(before->links.begin(), before->links.end(),
@@ -291,6 +294,8 @@ boost::json::object CallsJson(const MemberReports& report) {
                        {"links", LinksJson(member.links)},
                        {"kinds", KindsJson(member.kinds)},
                        {"waiting_by_name", CountsToJson(member.waiting_by_name)}});
+    if (member.rejected.has_value())
+      members.back().get_object().emplace("rejected", CountsToJson(*member.rejected));
   }
   return {{"members", std::move(members)}};
 }

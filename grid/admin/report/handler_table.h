@@ -43,7 +43,7 @@ std::string CallsText(const internal::MemberReports& report, const CallsView& vi
                       std::chrono::duration<double> time);
 // {"members": [{"member", "error", "served": [...], "called": [...], "links": [{"peer", "state",
 // "round_trip_us", "bytes_in", "bytes_out"}], "kinds": [{"path", "actors", "waiting"}]}]}: handlers as in
-// /status.json.
+// /status.json. A member that counts them has "rejected": {REASON: calls}.
 boost::json::object CallsJson(const internal::MemberReports& report);
 
 }  // namespace grid::admin

@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/admin/report/handler_table.h"
+#include "grid/admin/report/stats_format.h"
 #include "grid/admin/report/text_table.h"
 #include "grid/base/escape.h"
 
@@ -88,6 +89,7 @@ boost::json::object InFlightJson(const internal::MemberReports& reports) {
         {"subroute", call.subroute}, {"peer", call.peer},       {"served", call.served},
         {"stream", call.stream},     {"age_ms", call.age_ms},   {"time_left_ms", nullptr},
         {"state", call.state},       {"ended", call.ended},     {"stuck", call.stuck}};
+    out["label"] = UseOf(call.handler).label;
     if (call.time_left_ms.has_value()) out["time_left_ms"] = *call.time_left_ms;
     calls.push_back(std::move(out));
   }

@@ -56,18 +56,6 @@ json::object ToJson(const ConnectionStats& stats) {
   return out;
 }
 
-json::object ToJson(const Durations& durations) {
-  const auto us = [](std::chrono::nanoseconds time) {
-    return std::chrono::duration<double, std::micro>(time).count();
-  };
-  const auto count = static_cast<double>(std::max<uint64_t>(durations.count(), 1));
-  return {{"count", durations.count()},
-          {"mean", us(durations.sum) / count},
-          {"p50", us(durations.Percentile(0.5))},
-          {"p90", us(durations.Percentile(0.9))},
-          {"p99", us(durations.Percentile(0.99))}};
-}
-
 // As short as it reads back the same: six digits would hide by how much a large sum grows.
 std::string Exact(double number) {
   // Prometheus drops the whole page for the "-nan" of 0.0 / 0.
@@ -214,6 +202,18 @@ json::object CountsToJson(const std::map<std::string, uint64_t>& counts) {
   return out;
 }
 
+json::object DurationsToJson(const Durations& durations) {
+  const auto us = [](std::chrono::nanoseconds time) {
+    return std::chrono::duration<double, std::micro>(time).count();
+  };
+  const auto count = static_cast<double>(std::max<uint64_t>(durations.count(), 1));
+  return {{"count", durations.count()},
+          {"mean", us(durations.sum) / count},
+          {"p50", us(durations.Percentile(0.5))},
+          {"p90", us(durations.Percentile(0.9))},
+          {"p99", us(durations.Percentile(0.99))}};
+}
+
 HandlerUse UseOf(int handler) {
   static constexpr struct {
     int last;  // the row covers the ids after the previous row, up to this one
@@ -257,9 +257,9 @@ json::array HandlersToJson(const std::vector<HandlerStats>& handlers) {
                    {"request_bytes", of.request_bytes},
                    {"response_bytes", of.response_bytes},
                    {"errors", CountsToJson(of.errors)},
-                   {"duration_us", ToJson(of.duration)},
-                   {"queued_us", ToJson(of.queued)},
-                   {"in_handler_us", ToJson(of.in_handler)},
+                   {"duration_us", DurationsToJson(of.duration)},
+                   {"queued_us", DurationsToJson(of.queued)},
+                   {"in_handler_us", DurationsToJson(of.in_handler)},
                    {"shed", CountsToJson(of.shed)},
                    {"waiting", of.waiting},
                    {"concurrency_limit", of.concurrency_limit}});

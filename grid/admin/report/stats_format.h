@@ -23,6 +23,8 @@ namespace grid::admin {
 boost::json::object StatsToJson(const NodeStats& node);
 
 boost::json::object CountsToJson(const std::map<std::string, uint64_t>& counts);
+// {"count", "mean", "p50", "p90", "p99"}, in µs.
+boost::json::object DurationsToJson(const Durations& durations);
 
 // What one of the library's own handlers is for. Both texts are empty for a program's handler.
 struct HandlerUse {

@@ -92,6 +92,19 @@ class Browser {
     return true;
   }
 
+  // Presses a key in the element that has the focus.
+  enum Key { kTab = 9, kEnter = 13, kArrowDown = 40 };
+  void Press(Key key) {
+    const char* const name = key == kTab ? "Tab" : key == kEnter ? "Enter" : "ArrowDown";
+    for (const char* type : {"keyDown", "keyUp"}) {
+      Ask("Input.dispatchKeyEvent", {{"type", type},
+                                     {"key", name},
+                                     {"windowsVirtualKeyCode", static_cast<int>(key)},
+                                     {"text", key == kEnter ? "\r" : ""}});
+    }
+  }
+  void Type(const std::string& text) { Ask("Input.insertText", {{"text", text}}); }
+
   // The whole page, as a PNG.
   void SaveScreenshot(const std::string& file) {
     const boost::json::value shot =

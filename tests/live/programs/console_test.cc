@@ -1,4 +1,15 @@
 // The console of --admin, in a browser. Its screenshots are kept in build/<preset>/screenshots.
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/detached.hpp>
+#include <boost/asio/thread_pool.hpp>
+#include <boost/asio/use_future.hpp>
+#include <boost/asio/write.hpp>
+#include <future>
+#include <mutex>
+
+#include "grid/admin.h"
+#include "grid/node.h"
+#include "handlers/single_handler.h"
 #include "tests/live/programs/browser.h"
 #include "tests/live/tools_fixture.h"
 
@@ -27,12 +38,48 @@ constexpr char kMapFaults[] = R"js((() => {
   return faults.join('; ');
 })())js";
 
+// Lists the visible texts whose contrast with their background is below 4.5 to 1.
+constexpr char kFaintTexts[] = R"js((() => {
+  const canvas = new OffscreenCanvas(1, 1).getContext('2d', {willReadFrequently: true});
+  const luminance = colours => {
+    for (canvas.fillStyle of colours) canvas.fillRect(0, 0, 1, 1);
+    const [r, g, b] = [...canvas.getImageData(0, 0, 1, 1).data].map(part => part / 255)
+      .map(part => part <= .04045 ? part / 12.92 : ((part + .055) / 1.055) ** 2.4);
+    return .2126 * r + .7152 * g + .0722 * b + .05;
+  };
+  const grounds = element =>
+    element ? [...grounds(element.parentElement), getComputedStyle(element).backgroundColor] : [];
+  return [...document.body.querySelectorAll('*')].filter(element => {
+    const has_text = [...element.childNodes].some(node => node.data?.trim());
+    if (!element.checkVisibility() || !(has_text || element.placeholder)) return false;
+    const style = getComputedStyle(element, element.placeholder && '::placeholder');
+    const ink = element instanceof SVGElement ? style.fill : style.color;
+    const ratio = luminance([...grounds(element), ink]) / luminance(grounds(element));
+    return Math.max(ratio, 1 / ratio) < 4.5;
+  }).map(element => element.placeholder || element.textContent).join('; ');
+})())js";
+
+// Waits until the page has shown two more responses of the node.
+bool AwaitUpdates(Browser& browser) {
+  for (int i = 0; i < 2; ++i) {
+    browser.Evaluate("void (window.earlier = cluster)");
+    if (!browser.Until("cluster !== earlier", kLimit)) return false;
+  }
+  return true;
+}
+
+// An expression for the visible text of the first row of a table that contains `text`.
+std::string RowWith(const std::string& table, const std::string& text) {
+  return absl::StrCat("([...$('", table, "').rows].map(one => one.innerText).find(one => ",
+                      "one.includes('", text, "')) ?? '')");
+}
+
 // Two members; the first serves the page.
 class ConsoleTest : public ToolsTest {
  protected:
   void SetUp() override {
     ToolsTest::SetUp();
-    other_ = StartNode({"--local", names_.dialler, "--peer", names_.node, "--kinds", "demo"});
+    StartOther();
     ASSERT_NE(other_, nullptr);
     // Before that the page asks for names in vain, and the browser counts that as an error.
     ASSERT_TRUE(WaitUntil([&] {
@@ -50,8 +97,22 @@ class ConsoleTest : public ToolsTest {
             "--admin-token-file",
             dir_.File("token")};
   }
+  void StartOther() {
+    other_ = StartNode({"--local", names_.dialler, "--peer", names_.node, "--kinds", "demo",
+                        "--register", "shop/till/1"});
+  }
   std::string Url() const { return names_.other + "/console"; }
   bool Until(const std::string& condition) { return browser_.Until(condition, kLimit); }
+  bool Shows(const std::string& id, const std::string& text) {
+    return Until("$('" + id + "').innerText.includes('" + text + "')");
+  }
+  bool OpenUnlocked() {
+    browser_.Open(Url());
+    if (!Until("$('target').textContent.includes('" + AddressOf(names_.dialler) + "')"))
+      return false;
+    Unlock("s\u00e9same");
+    return Until("$('drain').checkVisibility()");
+  }
   bool Says(const std::string& text) {
     return Until("$('said').textContent.includes('" + text + "')");
   }
@@ -77,6 +138,7 @@ TEST_F(ConsoleTest, FitsItsWindow_InBothThemes_WithoutErrors) {
                 "$('handlers').textContent.includes('demo/counter demo.message') && "
                 "document.querySelector('#names details')"));
       EXPECT_LE(browser_.Evaluate("document.documentElement.scrollWidth").to_number<int>(), width);
+      EXPECT_EQ(browser_.Evaluate(kFaintTexts), "") << (dark ? "dark" : "light");
       browser_.SaveScreenshot(
           ProgramPath(absl::StrCat("../screenshots/console-", width, dark ? "-dark" : "", ".png")));
     }
@@ -185,20 +247,19 @@ TEST_F(ConsoleTest, ShowsAbsentMembers_AndBusyOnesInAmberAfterThem) {
   browser_.Open(Url());
   ASSERT_TRUE(Until("document.querySelector('#map .member')"));
   const std::string tones = R"js((() => {
-    cluster.members = ['a', 'b', 'c', 'd'].map(name => ({name, state: 'up'}));
-    cluster.warnings = ['b has high CPU usage on its machine; see gridctl top',
-                        'd has high CPU usage on its machine; see gridctl top'];
-    cluster.problems = ['c: an I/O thread is saturated; if it serves several peers',
-                        'd has a blocked I/O thread', 'e is absent, although a lists it'];
+    const finding = severity => name => ({text: '<b>any words</b>', severity, members: [name]});
+    accept({...cluster, absent: ['e'], members: [...'abcd'].map(name => ({name, state: 'up'})),
+            findings: [...[...'bcd'].map(finding('warning')), ...[...'de'].map(finding('problem'))]});
     show();
     show();
     return [...[...$('members').rows].slice(1).map(({cells: [name, state]}) =>
               `${name.textContent} ${state.textContent} ${name.firstChild.className}`),
-            $('verdict').textContent, $('target').options.length].join('; ');
+            $('verdict').textContent, $('target').options.length,
+            document.querySelectorAll('main b').length].join('; ');
   })())js";
-  EXPECT_EQ(
-      browser_.Evaluate(tones),
-      "d up bad; e absent bad; b up warn; c up warn; a up good; 4 of 5 members up, 2 problems; 4");
+  EXPECT_EQ(browser_.Evaluate(tones),
+            "d up bad; e absent bad; b up warn; c up warn; a up good; 4 of 5 members up, 2 "
+            "problems; 5; 0");
   EXPECT_THAT(browser_.errors(), IsEmpty());
 }
 
@@ -209,8 +270,9 @@ TEST_F(ConsoleTest, MarksTheOddMember_AndNotThoseThatItRefuses) {
     cluster.members = [{name: 'a', state: 'up'}, {name: 'b', state: 'up'}, {name: 'c', state: 'up'},
                        {name: 'd', state: 'joining', differs_in: ['directory']},
                        {name: 'e', state: 'down'}];
-    cluster.warnings = ['e has left in good order'];
-    cluster.problems = ["a can't connect to c: no", "b can't connect to c: no"];
+    cluster.findings = [{text: 'e has left in good order', severity: 'warning', members: ['e']},
+                        {text: "a can't connect to c: no", severity: 'problem', members: ['c']},
+                        {text: 'members differ', severity: 'problem', members: ['d']}];
     show();
     return [...document.querySelectorAll('#map .member')]
       .map(mark => `${mark.dataset.key} ${mark.classList[1]}`).sort().join('; ');
@@ -226,7 +288,7 @@ TEST_F(ConsoleTest, WrapsLongNames) {
     const name = 'x'.repeat(200);
     cluster.local = chosen = name;
     cluster.members = [{name, state: 'up', metrics: {[name]: '1'}}];
-    Object.assign(cluster.reports[0], {member: name, waiting_by_name: {[name]: 1}});
+    Object.assign(cluster.reports[0], {member: name, error: '', waiting_by_name: {[name]: 1}});
     show();
     return [document.documentElement, $('members'), $('metrics'), $('mailboxes')]
       .filter(part => part.scrollWidth > 390).map(part => part.id || 'page').join();
@@ -235,12 +297,192 @@ TEST_F(ConsoleTest, WrapsLongNames) {
   EXPECT_THAT(browser_.errors(), IsEmpty());
 }
 
-TEST_F(ConsoleTest, SaysWhenTheNodeHasGone) {
+TEST_F(ConsoleTest, SaysSinceWhenItIsStale_AndThatTheCallsCannotBeListed) {
+  ASSERT_TRUE(OpenUnlocked());
+  node_->Signal(SIGKILL);
+  node_->Wait(kLimit);
+  ASSERT_TRUE(Shows("verdict", "no response"));
+  EXPECT_EQ(browser_.Evaluate(R"(/stale since \d\d:\d\d:\d\d/.test(document.body.innerText))"),
+            true);
+  browser_.Evaluate("$('list').click()");
+  EXPECT_TRUE(Shows("inflight", "list the calls: no response"));
+  browser_.SaveScreenshot(ProgramPath("../screenshots/console-stale.png"));
+}
+
+TEST_F(ConsoleTest, NamesAKilledMember_WhileTextIsSelected) {
+  browser_.Open(Url());
+  const std::string member = AddressOf(names_.dialler);
+  ASSERT_TRUE(Until(RowWith("members", member) + ".includes('up')"));
+  // This row moves to the top once its member has a problem.
+  browser_.Evaluate(
+      "getSelection().selectAllChildren([...$('members').rows].at(-1).cells[0]); "
+      "window.selected = getSelection().toString().trim().match(/[\\d.:]+/)[0]");
+  other_->Signal(SIGKILL);
+  EXPECT_TRUE(Shows("problems", member));
+  EXPECT_TRUE(Until("/suspect|down|absent/.test(" + RowWith("members", member) + ")"));
+  EXPECT_EQ(browser_.Evaluate("getSelection().toString().includes(selected)"), true);
+}
+
+TEST_F(ConsoleTest, AnUpdateKeepsTheSelection_InRowsThatMoveAndChange) {
   browser_.Open(Url());
   ASSERT_TRUE(Until("document.querySelector('#map .member')"));
+  const std::string selections = R"js((() => {
+    const table = document.body.appendChild(make('table')), results = new Set();
+    const put = (keys, round) => update(table, ...[...keys].map(key => row(key, [key + round])));
+    for (const keys of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba', 'xb', 'bxa']) {
+      put('abc', 9);
+      getSelection().selectAllChildren(table.rows[1].cells[0]);
+      getSelection().extend(table.rows[1].cells[0].firstChild, 2);
+      put(keys, 10);
+      results.add(`${getSelection()} ${table.textContent.replaceAll('10', '') === keys}`);
+    }
+    return [...results].join();
+  })())js";
+  EXPECT_EQ(browser_.Evaluate(selections), "b10 true");
+}
+
+TEST_F(ConsoleTest, CountsRejectedCallsAsErrors) {
+  constexpr SingleHandler<int, int> kUnknown{HandlerId{999}};
+  Manager client({.client = true});
+  ASSERT_EQ(client.AddPeer(names_.dialler), absl::OkStatus());
+  ASSERT_EQ(client.Start(), absl::OkStatus());
+  browser_.Open(Url());
+  EXPECT_TRUE(WaitUntil([&] {
+    EXPECT_FALSE(kUnknown.CallBlocking(client.Connection(names_.dialler), 1).ok());
+    return browser_.Evaluate("/[1-9]/.test($('failed').firstChild.data) && " +
+                             RowWith("handlers", "rejected: unknown-handler") + " !== ''") == true;
+  }));
+  // A member of release 0.11 does not report them.
+  EXPECT_TRUE(
+      Until("cluster.reports.forEach(report => delete report.rejected), show(), "
+            "/\u2265[^]*older release/.test($('failed').parentNode.innerText)"));
+}
+
+TEST_F(ConsoleTest, MarksSumsThatLackAMember) {
+  other_->Signal(SIGSTOP);
+  browser_.Open(Url());
+  EXPECT_TRUE(Until("/\u2265[^]*no data from " + AddressOf(names_.dialler) +
+                    "/.test($('rate').parentNode.innerText)"));
+  EXPECT_TRUE(
+      Until("$('rates').querySelector('.partial') && "
+            "$('rates').textContent.includes('incomplete')"));
+  const std::string lines = R"js((() => {
+    const work = calls => ({calls, errors: calls, median_us: calls, p99_us: calls});
+    cluster.history = {seconds: 10, complete: [true, true, false, true, true],
+                       members: {a: work([5, 5, 5, 5, 5]), b: work([5, 5, null, 5, 5])}};
+    show();
+    return [...$('rates').querySelectorAll('.line')]
+      .map(line => `${line.getAttribute('class')} ${line.getBBox().height}`).join();
+  })())js";
+  EXPECT_EQ(browser_.Evaluate(lines), "line 0,line partial 0,line 0");
+}
+
+TEST_F(ConsoleTest, ChangesTheLogLevelOnlyAtTheButton_ByKeyboard) {
+  browser_.Open(Url(), {.width = 400});
+  ASSERT_TRUE(Until("$('token').checkVisibility()"));
+  browser_.Evaluate(
+      "window.changes = 0; const send = fetch; "
+      "window.fetch = (url, more) => (changes += url === 'operate', send(url, more)); "
+      "$('token').focus()");
+  browser_.Type("s\u00e9same");
+  browser_.Press(Browser::kEnter);
+  ASSERT_TRUE(Until("$('level').checkVisibility()"));
+  EXPECT_EQ(browser_.Evaluate("document.activeElement.id"), "target");
+  browser_.Evaluate("$('level').focus()");
+  for (int i = 0; i < 4; ++i) browser_.Press(Browser::kArrowDown);
+  ASSERT_EQ(browser_.Evaluate("changes"), 0);
+  EXPECT_TRUE(Shows("operate", "log level: info"));
+  browser_.Press(Browser::kTab);
+  browser_.Press(Browser::kEnter);
+  EXPECT_TRUE(Shows("operate", "log level: error"));
+  EXPECT_EQ(browser_.Evaluate("changes"), 1);
+  EXPECT_TRUE(Until(RowWith("members", AddressOf(names_.node)) + ".includes('error') && " +
+                    RowWith("members", AddressOf(names_.dialler)) + ".includes('info')"));
+}
+
+TEST_F(ConsoleTest, ClearsTheChoiceOfAMemberThatHasGone) {
+  ASSERT_TRUE(OpenUnlocked());
+  browser_.Evaluate("$('target').value = '" + names_.dialler + "'");
+  other_->Signal(SIGTERM);
+  other_->Wait(kLimit);
+  ASSERT_TRUE(Until("$('target').value !== '" + names_.dialler + "'"));
+  ASSERT_EQ(browser_.Evaluate("$('target').value"), "");
+  StartOther();
+  ASSERT_TRUE(Until("$('target').textContent.includes('" + AddressOf(names_.dialler) + "')"));
+  browser_.Evaluate("window.confirm = () => true; $('drain').click()");
+  EXPECT_TRUE(Says("choose a member first"));
+}
+
+TEST_F(ConsoleTest, MarksTheLeader) {
+  browser_.Open(Url());
+  const std::string leader = AddressOf(std::min(names_.node, names_.dialler));
+  EXPECT_TRUE(Until(RowWith("members", "leader") + ".includes('" + leader + "')"));
+  EXPECT_EQ(browser_.Evaluate("$('members').innerText.match(/leader/g)?.length"), 1);
+}
+
+TEST_F(ConsoleTest, SaysThatAStopNeedsTheToken_AndOffersItOnlyForActors) {
+  ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/counter/1"}).status == 0; }));
+  ASSERT_TRUE(WaitUntil(
+      [&] { return Http(names_.other, "GET", "/names.json").find("till") != std::string::npos; }));
+  browser_.Open(Url());
+  ASSERT_TRUE(Shows("names", "till"));
+  const std::string hint = "$('names').parentNode.innerText.includes('needs the admin token')";
+  EXPECT_EQ(browser_.Evaluate(hint), true);
+  Unlock("s\u00e9same");
+  ASSERT_TRUE(Shows("names", "stop"));
+  EXPECT_EQ(browser_.Evaluate(hint), false);
+  EXPECT_EQ(browser_.Evaluate("[...$('names').querySelectorAll('button')].map(one => "
+                              "one.ariaLabel).join()"),
+            "Stop demo/counter/1");
+}
+
+TEST_F(ConsoleTest, NamesFollowTheDirectory_AndARestart) {
+  browser_.Open(Url());
+  ASSERT_TRUE(Shows("names", "sys"));
+  ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/counter/1"}).status == 0; }));
+  ASSERT_TRUE(Shows("names", "counter"));
+  EXPECT_EQ(Gridctl({"stop", "demo/counter/1"}).status, 0);
+  EXPECT_TRUE(Until("!$('names').innerText.includes('counter')"));
   node_->Signal(SIGTERM);
   EXPECT_EQ(node_->Wait(kLimit), 0);
-  EXPECT_TRUE(Until("document.querySelector('#verdict').textContent.includes('no response')"));
+  browser_.Evaluate("$('search').focus()");
+  browser_.Type("till");
+  ASSERT_TRUE(Shows("unnamed", "no response"));
+  node_ = StartNode(NodeArguments());
+  EXPECT_TRUE(Until("$('unnamed').textContent === '' && $('names').innerText.includes('till')"));
+}
+
+TEST_F(ConsoleTest, UpdatesKeepTheScrollPositionAndTheFocus) {
+  browser_.Open(Url(), {.height = 400});
+  ASSERT_TRUE(
+      Until("$('handlers').querySelector('button') && $('names').innerText.includes('sys')"));
+  browser_.Evaluate("$('handlers').querySelector('button').focus()");
+  browser_.Press(Browser::kEnter);
+  browser_.Evaluate("window.focused = document.activeElement; scrollTo(0, 0)");
+  ASSERT_TRUE(AwaitUpdates(browser_));
+  EXPECT_EQ(browser_.Evaluate("scrollY"), 0);
+  EXPECT_EQ(browser_.Evaluate("focused.matches('[aria-sort] :focus')"), true);
+  browser_.Evaluate("$('map').querySelector('.member').focus()");
+  browser_.Press(Browser::kEnter);
+  for (const std::string control : {"#map .chosen", "#scope button", "#names summary"}) {
+    EXPECT_EQ(browser_.Evaluate("focused = document.querySelector('" + control +
+                                "'); focused.focus(); show(); "
+                                "refreshNames().then(() => focused === document.activeElement)"),
+              true)
+        << control;
+  }
+}
+
+TEST_F(ConsoleTest, ListsTheActorAndTheMessageTypeOfACallInFlight) {
+  ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/sleeper/7"}).status == 0; }));
+  const Process ask(
+      {kGridctl, "ask", "demo/sleeper/7", "200000", "--timeout", "4m", "--remote", names_.node});
+  ASSERT_TRUE(OpenUnlocked());
+  EXPECT_TRUE(WaitUntil([&] {
+    browser_.Evaluate("refreshInFlight()");
+    return browser_.Evaluate(RowWith("inflight", "demo/sleeper/7") + ".includes('demo.message')") ==
+           true;
+  }));
 }
 
 TEST_F(ConsoleTest, ChangesAnotherMember_OnlyWithTheToken) {
@@ -248,7 +490,7 @@ TEST_F(ConsoleTest, ChangesAnotherMember_OnlyWithTheToken) {
   EXPECT_THAT(Http(names_.other, "GET", "/operate"), HasSubstr(" 405 "));
   ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/counter/1"}).status == 0; }));
   browser_.Open(Url(), {.width = 390});
-  ASSERT_TRUE(Until("$('target').options.length === 2 && document.querySelector('#names button')"));
+  ASSERT_TRUE(Until("$('target').options.length === 3 && document.querySelector('#names button')"));
   Unlock("sesame");
   EXPECT_TRUE(Says("wrong admin token"));
   EXPECT_EQ(browser_.Evaluate("$('drain').checkVisibility()"), false);
@@ -256,7 +498,7 @@ TEST_F(ConsoleTest, ChangesAnotherMember_OnlyWithTheToken) {
   ASSERT_TRUE(Until("$('drain').checkVisibility()"));
 
   browser_.Evaluate("window.confirm = () => true; $('target').value = '" + names_.dialler + "'");
-  browser_.Evaluate("$('level').value = 'error'; $('level').dispatchEvent(new Event('change'))");
+  browser_.Evaluate("$('level').value = 'error'; $('set').click()");
   EXPECT_TRUE(Says("log level error"));
   EXPECT_THAT(Gridctl({"log-level", "--all"}).out, HasSubstr(names_.dialler + "  log level error"));
   EXPECT_LE(browser_.Evaluate("document.documentElement.scrollWidth").to_number<int>(), 390);
@@ -324,9 +566,18 @@ TEST_F(ConsoleWithoutDirectoryTest, KeepsTheLabelsOfTheMapApart) {
   EXPECT_THAT(browser_.errors(), IsEmpty());
 }
 
+// These members report no load, so a busy machine causes no warning.
+TEST_F(ConsoleWithoutDirectoryTest, SaysHealthy_WithTheTimeOfItsFigures) {
+  browser_.Open(Url());
+  EXPECT_TRUE(
+      Until("$('verdict').innerText === '4 members, healthy' && $('verdict').matches('.good') && "
+            "!$('problems').checkVisibility() && $('age').innerText.startsWith('as of ') && "
+            "$('rate').parentNode.querySelector('.caveat').innerText === ''"));
+}
+
 TEST_F(ConsoleWithoutDirectoryTest, OffersNoNamesAndNoDrain) {
   browser_.Open(Url());
-  ASSERT_TRUE(Until("$('target').options.length === 4"));
+  ASSERT_TRUE(Until("$('target').options.length === 5"));
   browser_.Evaluate("$('token').value = 'sesame'; $('unlock').requestSubmit()");
   ASSERT_TRUE(Until("$('level').checkVisibility()"));
   EXPECT_EQ(browser_.Evaluate("['names', 'kinds', 'drain'].some(id => $(id).checkVisibility())"),
@@ -337,11 +588,155 @@ TEST_F(ConsoleWithoutDirectoryTest, OffersNoNamesAndNoDrain) {
 
 TEST_F(ConsoleWithoutDirectoryTest, ShowsTheProgramAsText_AndOmitsEmptyColumns) {
   browser_.Open(Url());
-  ASSERT_TRUE(Until("$('members').rows[0]?.textContent === 'memberstateprogram'"));
+  ASSERT_TRUE(Until("$('members').rows[0]?.textContent === 'memberstatelog levelprogram'"));
   EXPECT_EQ(browser_.Evaluate("$('metrics').checkVisibility()"), false);
   EXPECT_EQ(browser_.Evaluate("cluster.members[0].metrics = {'<b>keys</b>': '7'}; show(); "
                               "$('metrics').rows[1].cells[0].textContent"),
             "<b>keys</b>");
+  EXPECT_THAT(browser_.errors(), IsEmpty());
+}
+
+// A program with its own HTTP server, which has the pages below /admin/.
+class MountedConsoleTest : public ::testing::Test {
+ protected:
+  using Tcp = boost::asio::ip::tcp;
+  static constexpr SingleHandler<int, int> kSync{HandlerId{1001}, "disk.sync"};
+
+  void SetUp() override {
+    WriteFile(dir_.File("token"), "sesame\n");
+    const auto sync = [this](const int& number) {
+      const std::lock_guard lock(disk_);
+      return number;
+    };
+    ASSERT_EQ(kSync.Register(node_.manager(), sync), absl::OkStatus());
+    admin_ = Admin::Start(node_, {.token_file = dir_.File("token"), .log = log_}).value();
+    ASSERT_EQ(node_.Start(), absl::OkStatus());
+    boost::asio::co_spawn(server_, AcceptAll(), boost::asio::detached);
+  }
+  void TearDown() override {
+    server_.stop();
+    server_.join();
+  }
+  void Open(const BrowserWindow& window = {}) {
+    browser_.Open(absl::StrCat("http://127.0.0.1:", port_, "/admin/"), window);
+  }
+  bool Until(const std::string& condition) { return browser_.Until(condition, kLimit); }
+  absl::Status Sync() {
+    return kSync.CallBlocking(node_.manager().Connection(names_.node), 1, {.timeout = 2 * kLimit})
+        .status();
+  }
+
+  boost::asio::awaitable<void> AcceptAll() {
+    for (;;) {
+      auto socket = std::make_shared<Tcp::socket>(server_);
+      co_await acceptor_.async_accept(*socket, boost::asio::use_awaitable);
+      boost::asio::co_spawn(server_, Serve(socket), boost::asio::detached);
+    }
+  }
+  boost::asio::awaitable<void> Serve(std::shared_ptr<Tcp::socket> socket) {
+    namespace http = boost::beast::http;
+    boost::beast::flat_buffer buffer;
+    http::request<http::string_body> read;
+    co_await http::async_read(*socket, buffer, read, boost::asio::use_awaitable);
+    const std::string target(read.target());
+    if (!target.starts_with("/admin/")) co_return;
+    AdminRequest request;
+    request.method = std::string(read.method_string());
+    request.target = target.substr(std::string_view("/admin").size());
+    request.body = read.body();
+    for (const auto& field : read) request.headers.emplace_back(field.name_string(), field.value());
+    admin_->Respond(std::move(request), [socket, first = true](const AdminResponse& part) mutable {
+      std::string head;
+      if (std::exchange(first, false)) {
+        head = absl::StrCat("HTTP/1.1 ", part.status, " -\r\nConnection: close\r\n");
+        for (const auto& [name, value] : part.headers)
+          absl::StrAppend(&head, name, ": ", value, "\r\n");
+        head += "\r\n";
+      }
+      boost::system::error_code error;
+      boost::asio::write(*socket, boost::asio::buffer(head + part.body), error);
+      return !error;
+    });
+  }
+
+  TempDir dir_;
+  Names names_;
+  std::mutex disk_;  // kSync takes as long as the test holds this
+  const std::shared_ptr<LeveledLog> log_ = std::make_shared<LeveledLog>(NullLog(), LogLevel::kInfo);
+  Node node_{NodeOptions{.local = names_.node, .members = {names_.node}, .start_timeout = kLimit}};
+  boost::asio::thread_pool server_{1};
+  Tcp::acceptor acceptor_{server_, Tcp::endpoint(boost::asio::ip::address_v4::loopback(), 0)};
+  const uint16_t port_ = acceptor_.local_endpoint().port();
+  std::unique_ptr<Admin> admin_;
+  Browser browser_;
+};
+
+TEST_F(MountedConsoleTest, ShowsTracesAndChanges) {
+  Open();
+  ASSERT_TRUE(Until("$('names').innerText.includes('sys')"));
+  browser_.Evaluate("$('token').value = 'sesame'; $('unlock').requestSubmit(); $('watch').click()");
+  EXPECT_TRUE(WaitUntil([&] {
+    return Sync().ok() && browser_.Evaluate("$('calls').innerText.includes('disk.sync')") == true;
+  }));
+  ASSERT_TRUE(Until("$('level').checkVisibility()"));
+  browser_.Evaluate("$('level').value = 'debug'; $('set').click()");
+  EXPECT_TRUE(WaitUntil([&] { return log_->level() == LogLevel::kDebug; }));
+  EXPECT_THAT(browser_.errors(), IsEmpty());
+}
+
+TEST_F(MountedConsoleTest, NamesASlowHandler_AndKeepsItsLatency_InANarrowWindow) {
+  Open({.width = 400});
+  const auto cell = [](const std::string& column) {
+    return "[...$('handlers').rows].find(one => one.innerText.includes('disk.sync'))?.cells["
+           "[...$('handlers').rows[0].cells].findIndex(one => one.textContent === '" +
+           column + "')]";
+  };
+  std::future<absl::Status> call;
+  std::unique_lock slow(disk_);
+  const auto began = std::chrono::steady_clock::now();
+  call = std::async(std::launch::async, [this] { return Sync(); });
+  ASSERT_TRUE(Until(cell("in flight") + "?.textContent === '1'"));
+  EXPECT_EQ(
+      browser_.Evaluate(cell("in flight") + ".checkVisibility() && $('handlers').offsetWidth <= "
+                                            "$('handlers').parentNode.offsetWidth"),
+      true);
+  ASSERT_TRUE(AwaitUpdates(browser_));
+  slow.unlock();
+  ASSERT_EQ(call.get(), absl::OkStatus());
+  const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
+
+  // The figure stays in the periods without a call, and that of one call is exact.
+  ASSERT_TRUE(Until(R"(/^[\d.]+ s\s+\d+ s ago/.test()" + cell("p99") + "?.innerText)"));
+  const double shown =
+      browser_.Evaluate("parseFloat(" + cell("p99") + ".innerText)").to_number<double>();
+  EXPECT_GE(shown, 2);
+  EXPECT_LE(shown, took.count() * 1.05);  // it is rounded
+  EXPECT_EQ(browser_.Evaluate(R"(/^[\d.]+ s.*ago/.test($('time').innerText))"), true);
+  browser_.SaveScreenshot(ProgramPath("../screenshots/console-slow.png"));
+  EXPECT_TRUE(WaitUntil([&] {
+    return Sync().ok() && browser_.Evaluate(cell("p99") + "?.innerText[0]") == "\u2248";
+  }));
+}
+
+TEST_F(MountedConsoleTest, FindsOneNameAmongThousands) {
+  constexpr size_t kCarts = 5'000;
+  std::vector<std::future<absl::StatusOr<Registration>>> held;
+  for (size_t i = 0; i < kCarts; ++i) {
+    held.push_back(node_.directory().Register(*Name::Parse(absl::StrCat("shop/Cart/", i, "-eu")),
+                                              Holding::kExclusive, {}, kLimit,
+                                              boost::asio::use_future));
+  }
+  for (const auto& one : held) one.wait();
+  Open({.width = 400});
+  ASSERT_TRUE(Until("/5,00\\d names; the first 2,000 shown/.test($('held').innerText)"));
+  EXPECT_EQ(browser_.Evaluate("$('names').innerText.includes('Cart \u2265 2,000')"), true);
+  browser_.Evaluate("$('search').focus()");
+  browser_.Type("aRT/4711-");
+  EXPECT_TRUE(
+      Until("$('held').innerText.startsWith('1 of 5,00') && "
+            "$('names').innerText.includes('4711-eu')"));
+  browser_.Type("<b>&%\u00e9");
+  EXPECT_TRUE(Until("$('names').innerText === 'No name matches.'"));
   EXPECT_THAT(browser_.errors(), IsEmpty());
 }
 

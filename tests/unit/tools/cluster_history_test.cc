@@ -4,6 +4,8 @@
 
 #include <boost/json/serialize.hpp>
 
+#include "grid/admin/recent_reports.h"
+
 namespace grid::admin {
 namespace {
 
@@ -46,6 +48,27 @@ TEST(ClusterHistoryTest, LeavesAGapForPeriodsWithoutReports) {
     history.Add({.members = {Member("a", 20 * second)}}, TimePoint(seconds(second)));
   }
   EXPECT_EQ(CallsOf(history, "a"), "[2E1,null,null,2E1]");
+}
+
+TEST(ClusterHistoryTest, MarksThePeriodsThatLackAMember) {
+  ClusterHistory history;
+  for (const uint64_t second : {0u, 10u, 20u, 30u, 40u}) {
+    const MemberReport b =
+        second == 20 ? MemberReport{.member = "b", .error = "timeout"} : Member("b", second);
+    history.Add({.members = {Member("a", second), b}}, TimePoint(seconds(second)));
+  }
+  EXPECT_EQ(boost::json::serialize(history.Json().at("complete")), "[true,false,false,true]");
+}
+
+TEST(ClusterHistoryTest, RejectedCallsCountAsCallsAndErrors) {
+  ClusterHistory history;
+  MemberReport report{.member = "a"};
+  report.rejected.emplace()["unknown-handler"] = 1'000;
+  history.Add({.members = {report}}, TimePoint());
+  *report.rejected = {{"unknown-handler", 1'020}, {"mailbox-full", 10}};
+  history.Add({.members = {report}}, TimePoint(seconds(10)));
+  EXPECT_EQ(CallsOf(history, "a"), "[3E0]");
+  EXPECT_EQ(history.Json().at("members").at("a").at("errors").at(0), 3.0);
 }
 
 TEST(ClusterHistoryTest, ForgetsWhatIsOlderThanTenMinutes) {
@@ -92,6 +115,22 @@ TEST(ClusterHistoryTest, WarnsOnlyWhileRecentCallsMostlyTimeOut) {
   EXPECT_EQ(after_period(0, 10), warned);
   for (int i = 0; i < 6; ++i) EXPECT_EQ(after_period(0, 0), warned);
   EXPECT_EQ(after_period(0, 0), none);
+}
+
+TEST(RecentReportsTest, KeepsTheLastDurationsForAMinute_OrWhileCallsRun) {
+  RecentReports recent;
+  const auto age_at = [&](int second, uint64_t ended, uint64_t running) {
+    MemberReport done = Member("a", ended);
+    done.served[0].running = running;
+    recent.Set({.members = {done}}, TimePoint(seconds(second)));
+    const auto* last =
+        recent.json()[0].at("served").at(0).as_object().if_contains("last_duration_us");
+    return last == nullptr ? -1 : last->at("age_seconds").as_int64();
+  };
+  EXPECT_EQ(age_at(0, 1, 0), -1);
+  EXPECT_EQ(age_at(60, 0, 0), 60);
+  EXPECT_EQ(age_at(90, 0, 1), 90);
+  EXPECT_EQ(age_at(92, 0, 0), -1);
 }
 
 }  // namespace

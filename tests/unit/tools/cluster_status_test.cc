@@ -88,6 +88,38 @@ TEST(ClusterStatusTest, MarksTheOddMember_ButNoUnprotectedOneOnAPublicPage) {
   EXPECT_THAT(odd(ForPublicPage(told)), ElementsAre(true, false, false));
 }
 
+TEST(ClusterStatusTest, EachFindingHasItsSeverityAndItsMembers) {
+  ClusterReport report;
+  internal::MemberReports told;
+  for (const char* name : {"a", "b", "c", "d"}) {
+    report.members.push_back({.name = name, .state = "up"});
+    told.members.push_back({.member = name});
+  }
+  const auto refused = [](const char* peer) {
+    return internal::ReportedLink{
+        .peer = peer, .state = "connected", .refused = true, .kind = "no"};
+  };
+  told.members[0].directory = {.voters = {"a"}, .absent = {"e"}};
+  told.members[0].links = {refused("b")};
+  told.members[3].links = {refused("a"), refused("b"), refused("c")};
+  told.members[2].setting_problems = {"a file is invalid", "an I/O thread is saturated"};
+  told.members[2].saturated = true;
+  told.members[1].program.warnings = {"has calls that time out"};
+  const boost::json::object status = ClusterStatusJson(report, kNow, told);
+  std::vector<std::string> findings;
+  for (const boost::json::value& finding : status.at("findings").as_array()) {
+    findings.emplace_back(finding.at("severity").as_string());
+    for (const auto& member : finding.at("members").as_array())
+      findings.back() += " " + std::string(member.as_string());
+  }
+  // In order: absent, no leader, one refusal, three of the odd member, the file, saturation, timeouts.
+  EXPECT_THAT(findings, ElementsAre("problem e", "problem", "problem b", "problem d", "problem d",
+                                    "problem d", "problem c", "warning c", "warning b"));
+  EXPECT_EQ(status.at("findings").at(7).at("text"), status.at("problems").as_array().back());
+  EXPECT_EQ(status.at("warnings").as_array().size(), 1u);
+  EXPECT_EQ(status.at("absent"), boost::json::array{"e"});
+}
+
 TEST(ClusterStatusTest, NamesEtcdIfMembersWithOneIdDoNotSeeEachOthersNames) {
   const ClusterReport report{.members = {{.name = "b", .state = "joining"}}};
   internal::MemberReports told{.members = {{.member = "a"}, {.member = "b"}}};
