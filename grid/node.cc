@@ -31,7 +31,7 @@
 #include "grid/node/io_thread.h"
 #include "grid/node/manager_options.h"
 #include "grid/node/member_report.h"
-#include "grid/node/node_additions.h"
+#include "grid/node/node_control.h"
 #include "grid/node/node_files.h"
 #include "grid/node/node_parts.h"
 #include "grid/node/offered_handlers.h"
@@ -175,7 +175,7 @@ struct ConfiguredGroup {
 
 }  // namespace
 
-struct Node::Inside : internal::NodeAdditions {
+struct Node::Inside : internal::NodeControl {
   // No thread runs the parts in a forked child, after Check, or after a failure of Open.
   bool HasParts() const { return parts != nullptr && !process.Inherited() && !failed; }
   // The error of `operation` on a node without a running directory.
@@ -208,10 +208,6 @@ struct Node::Inside : internal::NodeAdditions {
   std::atomic<bool> failed{false};
   std::atomic<bool> warned{false};
   std::atomic<bool> awaited_list{false};
-  // The directory, the members and all timers: one thread, which outlives what stands on it. It
-  // begins once the port is ours: a program that is started twice by mistake must not take the
-  // names of the first.
-  internal::IoThread thread{internal::IoThread::Begin::kLater};
   std::optional<asio::ip::tcp::socket> port = {};   // reserved until the node listens
   std::vector<internal::WantedName> names = {};     // to hold once it has started
   std::mutex changes_mutex = {};                    // one change of members or kinds at a time
@@ -338,6 +334,7 @@ absl::Status Node::KeepRunning() {
 }
 
 absl::Status Node::Prepare() {
+  inside_->options.client |= inside_->is_client;
   const NodeOptions& options = inside_->options;
   if (!inside_->wrong.ok()) return inside_->wrong;
   if (std::exchange(inside_->opened, true)) {
@@ -403,9 +400,12 @@ absl::Status Node::Open() {
   if (!started.ok()) return NoteFailedStart(internal::InNodeOptions(started));
   inside_->process.Set();
   const auto core = internal::CoreAccess::Of(*manager_);
-  core->context().loops->WatchControlThread(&inside_->thread.io());
-  absl::Status created = core->Watch();
-  if (created.ok()) created = internal::CreateThreads([this] { inside_->thread.Start(); });
+  absl::Status created;
+  if (!inside_->defers_thread) {
+    core->context().loops->WatchControlThread(&inside_->thread.io());
+    created = core->Watch();
+    if (created.ok()) created = internal::CreateThreads([this] { inside_->thread.Start(); });
+  }
   if (!created.ok()) {
     manager_->Stop();
     return NoteFailedStart(created);

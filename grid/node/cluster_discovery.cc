@@ -70,7 +70,7 @@ ClusterDiscovery::ClusterDiscovery(Manager& manager, boost::asio::io_context& io
     : manager_(manager),
       io_(io),
       self_(manager.local()),
-      client_(manager.is_client()),
+      client_(options.client),
       elects_(choice.kind == DirectoryChoice::Kind::kHosted),
       fixed_leader_(choice.host),
       allow_join_(options.allow_join),

@@ -17,7 +17,10 @@
 #include "grid/admin/settings/command_line.h"
 #include "grid/base/host_url.h"
 #include "grid/base/log.h"
+#include "grid/node/discovery_protocol.h"
 #include "grid/node/manager_options.h"
+#include "grid/node/node_control.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "handlers/internal/status_text.h"
 #include "tools/common/compression_flag.h"
 
@@ -125,7 +128,7 @@ std::string DefaultName() {
 // Whether a node that was made for `a` serves `b`.
 bool SameNode(const ClientFlags& a, const ClientFlags& b) {
   const auto is_equal = [&](const NodeOption& option) {
-    return option.subject != NodeOption::Subject::kConnections ||
+    return option.subject == NodeOption::Subject::kMember ||
            std::visit([&](auto field) { return a.node.*field == b.node.*field; }, option.field);
   };
   return a.remote == b.remote && a.member == b.member && a.verbose == b.verbose &&
@@ -164,10 +167,15 @@ void Client::KeepLast() { Kept().enabled = true; }
 bool Client::KeepsLast() { return Kept().enabled; }
 void Client::EndKept() { Kept().client = nullptr; }
 
+std::shared_ptr<LogSink> LogOf(const ClientFlags& flags) {
+  return flags.verbose ? SpdlogLog("gridctl", LogLevel::kDebug) : NullLog();
+}
+
 absl::StatusOr<std::shared_ptr<Client>> Client::Make(
-    const ClientFlags& flags, bool mesh, std::vector<boost::asio::io_context*> io_contexts) {
+    const ClientFlags& flags, ClientUse use, std::vector<boost::asio::io_context*> io_contexts) {
   KeptClient& kept = Kept();
-  const bool keeps = kept.enabled && !(mesh && flags.member) && io_contexts.empty();
+  const bool keeps = kept.enabled && io_contexts.empty() && use != ClientUse::kPatrol &&
+                     (!flags.member || use == ClientUse::kCalls);
   if (keeps && kept.client != nullptr && kept.client->started_ && SameNode(kept.flags, flags))
     return kept.client;
   if (kept.enabled) EndKept();
@@ -175,27 +183,34 @@ absl::StatusOr<std::shared_ptr<Client>> Client::Make(
   NodeOptions node = flags.node;
   node.client = !flags.member;
   if (node.client && node.local.empty()) node.local = DefaultName();
-  node.manager.log = flags.verbose ? SpdlogLog("gridctl", LogLevel::kDebug) : NullLog();
-  absl::StatusOr<ManagerOptions> options = internal::MakeManagerOptions(node);
-  if (!options.ok()) return admin::NameFlags(options.status());
-  options->io_contexts = std::move(io_contexts);
-  options->timeouts.redial_min = milliseconds(100);
-  options->timeouts.redial_max = milliseconds(200);
+  node.actor_threads = 0;
+  node.start_timeout = {};
+  node.manager.log = LogOf(flags);
+  node.manager.io_contexts = std::move(io_contexts);
+  node.manager.timeouts.redial_min = milliseconds(100);
+  node.manager.timeouts.redial_max = milliseconds(200);
 
   auto client = std::shared_ptr<Client>(new Client);
-  client->compression_ = CompressionFor(options->dictionaries);
+  client->node_ = std::make_unique<Node>(node);
+  internal::NodeControl& control = internal::ControlOf(client->node());
+  if (!control.wrong.ok()) return admin::NameFlags(control.wrong);
+  control.is_client = control.defers_thread = true;
+  // A later command of the shell may need the cluster.
+  client->has_cluster_ = use != ClientUse::kCalls || (keeps && !flags.member);
+  Manager& manager = client->manager();
+  client->compression_ =
+      CompressionFor(internal::CoreAccess::Of(manager)->context().options.dictionaries);
   client->patient_ = flags.patient || !flags.timeout_text.empty();
-  client->manager_ = std::make_unique<Manager>(*std::move(options));
-  if (!flags.remote.empty() || !mesh) {
+  if (!flags.remote.empty() || use == ClientUse::kCalls) {
     const absl::StatusOr<std::string> remote = internal::TypedHost("--remote", flags.remote, node);
     if (!remote.ok()) return remote.status();
-    if (absl::Status status = client->manager_->AddPeer(*remote); !status.ok()) {
+    if (absl::Status status = manager.AddPeer(*remote); !status.ok()) {
       return absl::InvalidArgumentError(absl::StrCat("--remote: ", status.message()));
     }
-    client->peer_ = client->manager_->Connection(*remote);
+    client->peer_ = manager.Connection(*remote);
   }
-  const std::string& local = client->manager_->local();
-  if (flags.member && (mesh || !ShouldDial(local, client->peer_->host()))) {
+  const std::string& local = manager.local();
+  if (flags.member && (use >= ClientUse::kActors || !ShouldDial(local, client->peer_->host()))) {
     absl::StatusOr<std::string> address = ListenAddressOf(local);
     if (!address.ok()) return absl::InvalidArgumentError(address.status().message());
     client->listen_ = *std::move(address);
@@ -206,8 +221,8 @@ absl::StatusOr<std::shared_ptr<Client>> Client::Make(
 
 absl::Status Client::Start(milliseconds wait) {
   if (!started_) {
-    absl::Status status = manager_->Start();
-    if (status.ok() && !listen_.empty()) status = manager_->Listen(listen_).status();
+    absl::Status status = has_cluster_ ? node_->Start() : manager().Start();
+    if (status.ok() && !listen_.empty()) status = manager().Listen(listen_).status();
     if (!status.ok()) return admin::NameFlags(internal::InNodeOptions(status));
     started_ = true;
   }
@@ -226,10 +241,25 @@ absl::Status Client::Start(milliseconds wait) {
   }
 }
 
+void Client::EnterCluster() {
+  internal::IoThread& thread = internal::ControlOf(*node_).thread;
+  if (thread.started()) return;
+  thread.Start();
+  if (!peer_.has_value()) return;
+  // Dial the voters at once, because gossip needs several rounds to name all members of a large cluster.
+  const auto dial = [&own = manager()](const absl::StatusOr<internal::Description>& cluster) {
+    if (!cluster.ok()) return;
+    for (const std::string& voter : cluster->voters) own.AddPeer(voter).IgnoreError();
+  };
+  internal::kDescribe.Call(*peer_, {}, {}, dial);
+}
+
+boost::asio::io_context& Client::control_io() { return internal::ControlOf(*node_).thread.io(); }
+
 absl::StatusOr<std::shared_ptr<Client>> Client::Connect(
     const ClientFlags& flags, milliseconds wait,
     std::vector<boost::asio::io_context*> io_contexts) {
-  auto client = Make(flags, /*mesh=*/false, std::move(io_contexts));
+  auto client = Make(flags, ClientUse::kCalls, std::move(io_contexts));
   if (!client.ok()) return client.status();
   if (absl::Status status = (*client)->Start(wait); !status.ok()) return status;
   return client;

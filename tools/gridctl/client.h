@@ -18,8 +18,9 @@
 #include "absl/status/statusor.h"
 #include "grid/admin/settings/duration_option.h"
 #include "grid/admin/settings/node_flags.h"
+#include "grid/base/log.h"
 #include "grid/manager.h"
-#include "grid/node/io_thread.h"
+#include "grid/node.h"
 
 namespace CLI {
 class App;
@@ -77,6 +78,16 @@ struct HandlerMeta {
 };
 absl::StatusOr<HandlerMeta> MakeHandlerMeta(const HandlerFlags& flags);
 
+// The node's log, which is silent without --verbose.
+std::shared_ptr<LogSink> LogOf(const ClientFlags& flags);
+
+enum class ClientUse {
+  kCalls,   // to the remote only
+  kNames,   // also the directory
+  kActors,  // also all members, which may dial a --member
+  kPatrol,  // also the locks of a supervisor
+};
+
 class Client {
  public:
   // Starts the node, as a client of the remote, or with `member` as a member, which listens when
@@ -88,24 +99,26 @@ class Client {
       const ClientFlags& flags, std::chrono::milliseconds wait,
       std::vector<boost::asio::io_context*> io_contexts = {});
 
-  // The same in two steps, for what has to be there before the node starts. With `mesh` it gets
-  // further peers later: a member always listens, as any of them may dial, and --remote, which
-  // alone is waited for, may be missing. Make fails with kInvalidArgument only.
+  // The same in two steps, for any use. With etcd there is no --remote to wait for. Make fails with
+  // kInvalidArgument only.
   static absl::StatusOr<std::shared_ptr<Client>> Make(
-      const ClientFlags& flags, bool mesh, std::vector<boost::asio::io_context*> io_contexts = {});
+      const ClientFlags& flags, ClientUse use,
+      std::vector<boost::asio::io_context*> io_contexts = {});
   absl::Status Start(std::chrono::milliseconds wait);
+  // Starts the directory and the membership. Call it after Start, and not for ClientUse::kCalls. Their
+  // first requests then find a connection, and need no pause for a retry.
+  void EnterCluster();
 
   // For gridctl shell: from now on the last node is kept, and Make returns it again for the same
   // flags. Otherwise Make ends it first, since the names may be equal. A node with `io_contexts` is
-  // not kept, nor is a member of a mesh, whose handlers belong to one command.
+  // not kept, nor is a supervisor, or a --member that has entered the cluster.
   static void KeepLast();
   static bool KeepsLast();
   static void EndKept();
 
-  Manager& manager() { return *manager_; }
-  // For a command's directory and actors; the command starts and stops it. The manager posts to it
-  // even after such a command, so it lives as long as the manager.
-  const std::shared_ptr<internal::IoThread>& command_thread() const { return command_thread_; }
+  Manager& manager() { return node_->manager(); }
+  Node& node() { return *node_; }
+  boost::asio::io_context& control_io();
   // The name of --remote; empty if there is none.
   std::string remote() const { return peer_.has_value() ? peer_->host() : ""; }
   // Not where there is no --remote.
@@ -118,9 +131,8 @@ class Client {
  private:
   Client() = default;
 
-  const std::shared_ptr<internal::IoThread> command_thread_ =
-      std::make_shared<internal::IoThread>(internal::IoThread::Begin::kLater);
-  std::unique_ptr<Manager> manager_;
+  std::unique_ptr<Node> node_;
+  bool has_cluster_ = false;              // otherwise only the node's manager is started
   std::string listen_;                    // empty: it does not
   std::optional<grid::Connection> peer_;  // the remote
   // A --timeout was given: until then somebody may begin to listen there.

@@ -22,10 +22,8 @@ int WithClusterReport(Client& client, const ClientFlags& flags,
                 boost::asio::use_future)
           .get();
   if (absl::IsUnimplemented(report.status())) {
-    return Fail(absl::UnimplementedError(
-        absl::StrCat(flags.remote,
-                     " has no member list: it runs with --directory none, or runs an older release "
-                     "(use `gridctl names sys/member` there)")));
+    return Fail(absl::UnimplementedError(absl::StrCat(
+        flags.remote, " has no member list: it is no grid::Node, or runs with --directory none")));
   }
   if (!report.ok()) return FailCall(report.status());
   return print(*report) ? 0 : CantWrite();
@@ -46,8 +44,7 @@ int WithClusterStatus(Client& client, const ClientFlags& flags, PrintStatus prin
   if (!report.ok()) {
     if (absl::IsUnimplemented(members.status())) {
       return Fail(absl::UnimplementedError(
-          flags.remote +
-          " reports no status: it is a Manager without grid::Admin, or runs an older release"));
+          flags.remote + " reports no status: it is a Manager without grid::Admin"));
     }
     if (!members.ok()) return FailCall(members.status());
     report = admin::MembersThatReport(*members);

@@ -21,6 +21,11 @@ int FailCall(const absl::Status& status) {
   return admin::kExitFailure;
 }
 
+int FailWithoutAdmin(const std::string& remote) {
+  return Fail(absl::UnimplementedError(
+      remote + " does not support this command: it is no grid::Node, and has no grid::Admin"));
+}
+
 int CantWrite() { return Fail(absl::UnavailableError("can't write to standard output")); }
 
 }  // namespace grid::tools

@@ -3,6 +3,7 @@
 #define GRID_TOOLS_GRIDCTL_COMMAND_H_
 
 #include <functional>
+#include <string>
 #include <string_view>
 
 #include "absl/status/status.h"
@@ -59,6 +60,8 @@ void AddTrainDictionary(CLI::App& app, Command* chosen);
 // isn't the peer's, otherwise 1. A call's failure is shown with its delivery class.
 int Fail(const absl::Status& status);
 int FailCall(const absl::Status& status);
+// For a command whose handler `remote` lacks.
+int FailWithoutAdmin(const std::string& remote);
 // For a standard output that nobody reads any more.
 int CantWrite();
 

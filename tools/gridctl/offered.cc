@@ -61,10 +61,7 @@ boost::json::object OfferedJson(const OfferedHandlers& offered) {
 
 int PrintOffered(Client& client, const ClientFlags& flags, bool as_json) {
   absl::StatusOr<OfferedHandlers> offered = AskOffered(client, flags);
-  if (absl::IsUnimplemented(offered.status())) {
-    return Fail(absl::UnimplementedError(
-        flags.remote + " does not support this command: it runs an older release"));
-  }
+  if (absl::IsUnimplemented(offered.status())) return FailWithoutAdmin(flags.remote);
   if (!offered.ok()) return FailCall(offered.status());
   std::erase_if(offered->handlers,
                 [](const auto& of) { return !admin::UseOf(of.handler).purpose.empty(); });
@@ -101,7 +98,7 @@ absl::Status ResolveHandler(Client& client, const ClientFlags& flags, HandlerFla
 absl::StatusOr<TypedPayloads> AskPayloads(Client& client, const ClientFlags& flags,
                                           const HandlerFlags& handler, const SchemaFlags& schema) {
   // Nodes of version 1, which need --member, log a call to an unknown handler as an error.
-  if (flags.member && !schema.canonical && !schema.print) return TypedPayloads();
+  if (flags.member && !schema.canonical && !schema.print) return TypedPayloads(schema);
   return TypedPayloads::Ask(
       client.peer(), {.handler = static_cast<uint16_t>(handler.id), .subroute = handler.subroute},
       schema, admin::DurationOr(flags.timeout_text, kDefaultTimeout));

@@ -35,9 +35,7 @@ absl::StatusOr<admin::Operated> CallGridnode(const SingleHandler<Request, admin:
   absl::StatusOr<admin::Operated> done = handler.CallBlocking(
       node, request, {.timeout = admin::DurationOr(flags.timeout_text, kDefaultTimeout)});
   if (!absl::IsUnimplemented(done.status())) return done;
-  return WithDelivery(
-      absl::UnimplementedError("the node has no grid::Admin, or runs an older release"),
-      Delivery::kRejected);
+  return WithDelivery(absl::UnimplementedError("the node has no grid::Admin"), Delivery::kRejected);
 }
 
 int PrintOperated(const std::string& member, const absl::StatusOr<admin::Operated>& done,

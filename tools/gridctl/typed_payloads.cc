@@ -49,8 +49,8 @@ absl::StatusOr<TypedPayloads> TypedPayloads::Ask(const Connection& node,
                                                  const internal::SignatureQuery& query,
                                                  const SchemaFlags& flags,
                                                  std::chrono::milliseconds timeout) {
-  TypedPayloads payloads;
-  payloads.canonical_ = flags.canonical;
+  TypedPayloads payloads(flags);
+  if (flags.raw && !flags.always_converts() && !flags.print) return payloads;
   absl::StatusOr<internal::OfferedHandlers> offered =
       internal::kOfferedSignature.CallBlocking(node, query, {.timeout = timeout});
   payloads.described_ = offered.ok();
@@ -61,10 +61,9 @@ absl::StatusOr<TypedPayloads> TypedPayloads::Ask(const Connection& node,
           internal::JsonConverter::ForAnyValue();
       return payloads;
     }
-    const std::string why = !offered.ok() ? std::string(offered.status().message())
-                            : query.actor.empty()
-                                ? "the node has no such handler, or runs an older release"
-                                : "no kind has declared this type of message";
+    const std::string why = !offered.ok()         ? std::string(offered.status().message())
+                            : query.actor.empty() ? "the node has no such handler"
+                                                  : "no kind has declared this type of message";
     return absl::NotFoundError("there is no schema: " + why);
   }
   internal::Signature& signature = *offered->signature;
@@ -81,6 +80,7 @@ absl::StatusOr<TypedPayloads> TypedPayloads::Ask(const Connection& node,
 
 absl::StatusOr<bool> TypedPayloads::Converts(const internal::JsonConverter& converter,
                                              std::string_view payload) const {
+  if (flags_.always_converts() || flags_.raw) return flags_.always_converts();
   if (!described_ && payload.size() == 1 &&
       absl::ascii_isdigit(static_cast<unsigned char>(payload[0]))) {
     return absl::InvalidArgumentError(
@@ -97,7 +97,7 @@ absl::StatusOr<bool> TypedPayloads::Converts(const internal::JsonConverter& conv
 
 absl::StatusOr<Buffer> TypedPayloads::Encode(const internal::JsonConverter& converter,
                                              std::string_view text) const {
-  const bool exact = canonical_ || converter.format() == Format::kProtobuf;
+  const bool exact = flags_.canonical || converter.format() == Format::kProtobuf;
   internal::JsonOptions options;
   if (!exact) options.bytes_as = internal::BytesAs::kText;
   const absl::Status parsed = internal::ParseJson(text, options.max_depth).status();
@@ -113,21 +113,23 @@ absl::StatusOr<Buffer> TypedPayloads::Encode(const internal::JsonConverter& conv
 
 absl::StatusOr<Buffer> TypedPayloads::EncodeMessage(std::string_view text) const {
   const bool untyped = converters_.request.is_opaque() || converters_.request.takes_any_value();
-  return untyped && !canonical_ ? PackAnyValue(text) : EncodeRequest(text);
+  return untyped && !flags_.canonical ? PackAnyValue(text) : Encode(converters_.request, text);
 }
 
-absl::StatusOr<Buffer> TypedPayloads::EncodeRequest(std::string_view text) const {
-  return Encode(converters_.request, text);
-}
-
-absl::StatusOr<Buffer> TypedPayloads::EncodeInput(std::string_view text) const {
-  return Encode(converters_.input, text);
+TypedPayloads::Converted TypedPayloads::Convert(const internal::JsonConverter& converter,
+                                                std::string_view payload) const {
+  const absl::StatusOr<bool> converts = Converts(converter, payload);
+  if (!converts.ok()) return converts.status();
+  if (!*converts) return std::nullopt;
+  absl::StatusOr<Buffer> encoded = Encode(converter, payload);
+  if (!encoded.ok()) return encoded.status();
+  return *std::move(encoded);
 }
 
 absl::StatusOr<std::string> TypedPayloads::DecodeResponse(const Buffer& payload) const {
   absl::StatusOr<std::string> line;
   AnyMessage message{.value = nullptr, .types = converters_.response.types()};
-  if (canonical_ || converters_.response.format() == Format::kProtobuf) {
+  if (flags_.canonical || converters_.response.format() == Format::kProtobuf) {
     line = converters_.response.ToJson(payload);
   } else if (payload.has_attachment()) {
     line = absl::InvalidArgumentError("it has an attachment, which only --canonical prints");

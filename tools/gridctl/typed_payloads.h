@@ -20,31 +20,32 @@ namespace grid::tools {
 struct SchemaFlags {
   bool canonical = false;
   bool print = false;  // --schema
+  bool typed = false;
+  bool raw = false;  // `typed` and `canonical` take precedence
+
+  bool always_converts() const { return typed || canonical; }
 };
 void AddSchemaFlags(CLI::App& command, SchemaFlags* flags);
 
 class TypedPayloads {
  public:
-  TypedPayloads() = default;
-  // A node may be too old for the query, or may deny it. That is an error only if `flags` need the schemas.
+  // Without schemas.
+  explicit TypedPayloads(const SchemaFlags& flags = {}) : flags_(flags) {}
+  // A node may lack the query, or may deny it. That is an error only if `flags` need the schemas.
   static absl::StatusOr<TypedPayloads> Ask(const Connection& node,
                                            const internal::SignatureQuery& query,
                                            const SchemaFlags& flags,
                                            std::chrono::milliseconds timeout);
 
-  // Whether the handler's schema has `payload` converted. Without a schema, a lone digit is
-  // kInvalidArgument, because its byte is also another number in MessagePack.
-  absl::StatusOr<bool> ConvertsRequest(std::string_view payload) const {
-    return Converts(converters_.request, payload);
+  // A payload's encoding, if the flags or else the schema ask for one. Otherwise its text is sent.
+  using Converted = absl::StatusOr<std::optional<Buffer>>;
+  // Invalid JSON is kInvalidArgument. So is a lone digit without a schema, because its byte is also
+  // another number in MessagePack. A value that does not fit the schema is kFailedPrecondition, and the
+  // message names the field.
+  Converted ConvertRequest(std::string_view payload) const {
+    return Convert(converters_.request, payload);
   }
-  absl::StatusOr<bool> ConvertsInput(std::string_view line) const {
-    return Converts(converters_.input, line);
-  }
-
-  // Text that is not JSON is kInvalidArgument. A value that does not fit the schema is
-  // kFailedPrecondition, and the message names the field.
-  absl::StatusOr<Buffer> EncodeRequest(std::string_view text) const;
-  absl::StatusOr<Buffer> EncodeInput(std::string_view text) const;
+  Converted ConvertInput(std::string_view line) const { return Convert(converters_.input, line); }
   // For an actor. Without a schema, any text that is no JSON is a string.
   absl::StatusOr<Buffer> EncodeMessage(std::string_view text) const;
   // One line of JSON. An error is that of a call that was executed.
@@ -54,12 +55,13 @@ class TypedPayloads {
   int PrintSchemas() const;
 
  private:
+  Converted Convert(const internal::JsonConverter& converter, std::string_view payload) const;
   absl::StatusOr<bool> Converts(const internal::JsonConverter& converter,
                                 std::string_view payload) const;
   absl::StatusOr<Buffer> Encode(const internal::JsonConverter& converter,
                                 std::string_view text) const;
 
-  bool canonical_ = false;
+  SchemaFlags flags_;
   bool described_ = false;  // the node has responded to the query
   internal::SignatureJson converters_;
 };

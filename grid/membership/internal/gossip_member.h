@@ -116,6 +116,11 @@ class GossipMember final : public std::enable_shared_from_this<GossipMember> {
   std::atomic<uint64_t> declared_{0};
 };
 
+// As MakeGossipMembership. `incarnation` gets this node's first one.
+absl::StatusOr<std::unique_ptr<GossipMembership>> MakeGossip(Manager& manager,
+                                                             GossipMembershipOptions options,
+                                                             bool client, uint64_t& incarnation);
+
 }  // namespace grid::internal
 
 #endif  // GRID_GRID_MEMBERSHIP_INTERNAL_GOSSIP_MEMBER_H_

@@ -20,12 +20,6 @@ std::string WithNumber(const std::string& text, uint64_t number) {
   return absl::StrReplaceAll(text, {{kNumber, absl::StrCat(number)}});
 }
 
-absl::StatusOr<std::string> PackedJson(const TypedPayloads& payloads, const std::string& text) {
-  const absl::StatusOr<Buffer> packed = payloads.EncodeRequest(text);
-  if (!packed.ok()) return internal::PayloadError("--payload", packed.status());
-  return std::string(AsText(packed->view()));
-}
-
 }  // namespace
 
 BenchPayload::BenchPayload(std::vector<std::string> texts, bool templates)
@@ -33,18 +27,16 @@ BenchPayload::BenchPayload(std::vector<std::string> texts, bool templates)
       numbered_(templates && std::any_of(texts_.begin(), texts_.end(), HasNumber)) {}
 
 absl::Status BenchPayload::PackJson(TypedPayloads payloads) {
-  for (const std::string& text : texts_) {
-    const absl::StatusOr<bool> converts = payloads.ConvertsRequest(WithNumber(text, 0));
-    if (!converts.ok()) return internal::PayloadError("--payload", converts.status());
-    if (!*converts) return absl::OkStatus();
-  }
+  bool converts = false;
   for (std::string& text : texts_) {
-    absl::StatusOr<std::string> packed =
-        PackedJson(payloads, numbered_ ? WithNumber(text, 0) : text);
-    if (!packed.ok()) return packed.status();
-    if (!numbered_) text = *std::move(packed);
+    const TypedPayloads::Converted converted =
+        payloads.ConvertRequest(numbered_ ? WithNumber(text, 0) : text);
+    if (!converted.ok()) return internal::PayloadError("--payload", converted.status());
+    if (!converted->has_value()) continue;
+    converts = true;
+    if (!numbered_) text = AsText((*converted)->view());
   }
-  if (numbered_) pack_each_ = std::move(payloads);
+  if (numbered_ && converts) pack_each_ = std::move(payloads);
   return absl::OkStatus();
 }
 
@@ -54,7 +46,9 @@ std::string_view BenchPayload::Next(std::string* room) const {
   const std::string& text = texts_[number % texts_.size()];
   if (!numbered_) return text;
   *room = WithNumber(text, number);
-  if (pack_each_.has_value()) *room = PackedJson(*pack_each_, *room).value_or(*room);
+  if (!pack_each_.has_value()) return *room;
+  const TypedPayloads::Converted converted = pack_each_->ConvertRequest(*room);
+  if (converted.ok() && converted->has_value()) *room = AsText((*converted)->view());
   return *room;
 }
 

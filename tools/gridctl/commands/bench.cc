@@ -160,8 +160,9 @@ absl::Status CheckBench(const BenchFlags& flags) {
 absl::Status PackIfTyped(BenchPayload& payload, Client& client, const BenchFlags& flags) {
   const bool given =
       flags.payload.has_value() || !(flags.payload_file + flags.payload_lines).empty();
-  if (flags.raw || !given) return absl::OkStatus();
-  absl::StatusOr<TypedPayloads> payloads = AskPayloads(client, flags.client, flags.handler, {});
+  if (!given) return absl::OkStatus();
+  absl::StatusOr<TypedPayloads> payloads =
+      AskPayloads(client, flags.client, flags.handler, {.raw = flags.raw});
   return payloads.ok() ? payload.PackJson(*std::move(payloads)) : payloads.status();
 }
 

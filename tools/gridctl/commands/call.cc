@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
-#include <boost/asio/use_future.hpp>
 #include <memory>
 #include <string>
 
@@ -27,9 +26,7 @@ struct CallFlags {
   std::string payload;
   std::string payload_file;
   bool has_payload = false;
-  bool typed = false;
   SchemaFlags schema;
-  bool raw = false;
   bool json = false;
 };
 
@@ -51,21 +48,13 @@ int PrintReply(const Buffer& reply, const CallFlags& flags) {
   if (flags.json) {
     printed = PrintJson(PayloadToJson(reply));
   } else {
-    printed = flags.raw ? PrintRaw(reply) : reply.size() == 0 || PrintPayload(reply);
+    printed = flags.schema.raw ? PrintRaw(reply) : reply.size() == 0 || PrintPayload(reply);
   }
   return printed ? 0 : CantWrite();
 }
 
-int CallTyped(const Requester& to, const CallFlags& flags, const RequestOptions& options,
-              const TypedPayloads& payloads) {
-  absl::StatusOr<Buffer> request =
-      payloads.EncodeRequest(flags.has_payload ? flags.payload : "null");
-  if (!request.ok()) return Fail(internal::PayloadError("--payload", request.status()));
-  const absl::StatusOr<Buffer> reply =
-      to.RequestBlocking(HandlerId{flags.handler.id}, *std::move(request), options);
-  if (flags.raw && reply.ok()) return PrintReply(*reply, flags);
-  const absl::StatusOr<std::string> line =
-      reply.ok() ? payloads.DecodeResponse(*reply) : reply.status();
+int PrintConverted(const Buffer& reply, const CallFlags& flags, const TypedPayloads& payloads) {
+  const absl::StatusOr<std::string> line = payloads.DecodeResponse(reply);
   if (!line.ok()) return FailedCall(line.status(), flags);
   const bool printed =
       flags.json ? PrintJson(boost::json::object{{"reply", AsJsonValue(*line)}}) : PrintLine(*line);
@@ -107,22 +96,27 @@ int RunCall(CallFlags flags) {
   const Requester& to =
       flags.handler.subroute.empty() ? static_cast<const Requester&>(peer) : subroute;
   const RequestOptions options = OptionsOf(**client, flags, *meta);
-  const bool typed = flags.typed || flags.schema.canonical || flags.schema.print;
-  if (typed || (flags.has_payload && !flags.raw)) {
-    const absl::StatusOr<TypedPayloads> payloads =
-        AskPayloads(**client, flags.client, flags.handler, flags.schema);
-    if (!payloads.ok()) return Fail(payloads.status());
-    if (flags.schema.print) return payloads->PrintSchemas();
-    const absl::StatusOr<bool> converts = typed ? true : payloads->ConvertsRequest(flags.payload);
-    if (!converts.ok()) return Fail(internal::PayloadError("--payload", converts.status()));
-    if (*converts) return CallTyped(to, flags, options, *payloads);
+  if (!flags.has_payload && flags.schema.always_converts()) {
+    flags.payload = "null";
+    flags.has_payload = true;
   }
+  const absl::StatusOr<TypedPayloads> payloads =
+      flags.has_payload || flags.schema.print
+          ? AskPayloads(**client, flags.client, flags.handler, flags.schema)
+          : TypedPayloads();
+  if (!payloads.ok()) return Fail(payloads.status());
+  if (flags.schema.print) return payloads->PrintSchemas();
+  TypedPayloads::Converted converted = payloads->ConvertRequest(flags.payload);
+  if (!converted.ok()) return Fail(internal::PayloadError("--payload", converted.status()));
+  const bool prints_json = converted->has_value() && !flags.schema.raw;
+  const HandlerId handler{flags.handler.id};
   const absl::StatusOr<Buffer> reply =
-      to.Request(HandlerId{flags.handler.id},
-                 flags.has_payload ? AsBytes(flags.payload) : BytesView(), options,
-                 boost::asio::use_future)
-          .get();
-  return reply.ok() ? PrintReply(*reply, flags) : FailedCall(reply.status(), flags);
+      converted->has_value()
+          ? to.RequestBlocking(handler, **std::move(converted), options)
+          : to.RequestBlocking(handler, flags.has_payload ? AsBytes(flags.payload) : BytesView(),
+                               options);
+  if (!reply.ok()) return FailedCall(reply.status(), flags);
+  return prints_json ? PrintConverted(*reply, flags, *payloads) : PrintReply(*reply, flags);
 }
 
 }  // namespace
@@ -139,9 +133,9 @@ void AddCall(CLI::App& app, Command* chosen) {
           ->add_option("--payload-file", flags->payload_file, "file with the payload; - is stdin")
           ->excludes(payload);
   CLI::Option* raw = command->add_flag(
-      "--raw", flags->raw,
+      "--raw", flags->schema.raw,
       "send the payload as it is, unless --typed is given, and print the response's bytes");
-  command->add_flag("--typed", flags->typed,
+  command->add_flag("--typed", flags->schema.typed,
                     "convert the payload from JSON, and the response back, also without a schema");
   AddSchemaFlags(*command, &flags->schema);
   command->get_option("--canonical")->excludes(raw);

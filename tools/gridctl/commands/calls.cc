@@ -30,7 +30,6 @@ int PrintInFlight(Client& client, const InFlightFlags& flags) {
   if (!reports.ok() && !absl::IsUnimplemented(reports.status())) {
     return FailOperation(reports.status(), flags.client);
   }
-  // An older release ignores the question, and sends its usual report.
   if (!reports.ok() || reports->members.empty() || !reports->members[0].in_flight.has_value()) {
     return Fail(absl::UnimplementedError(flags.client.remote + " " + admin::kListsNoCalls));
   }

@@ -32,8 +32,9 @@ absl::StatusOr<ConnectionList> AskForConnections(Client& client, const Connectio
       client.peer(), {.close = flags.close},
       {.timeout = admin::DurationOr(flags.client.timeout_text, kDefaultTimeout)});
   if (!absl::IsUnimplemented(list.status())) return list;
-  return WithDelivery(absl::UnimplementedError("the server is no Node, or runs an older release"),
-                      Delivery::kRejected);
+  return WithDelivery(
+      absl::UnimplementedError("the server is no grid::Node, and has no grid::Admin"),
+      Delivery::kRejected);
 }
 
 int ListConnections(Client& client, const ConnectionsFlags& flags) {

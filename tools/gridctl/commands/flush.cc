@@ -6,15 +6,15 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"
-#include "tools/gridctl/directory_client.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
 namespace {
 
 struct FlushFlags {
-  DirectoryClientFlags client;
+  ClientFlags client;
   bool confirm = false;
   bool json = false;
 };
@@ -24,7 +24,7 @@ int RunFlush(const FlushFlags& flags) {
     return Fail(absl::InvalidArgumentError(
         "flush: revokes every name in the cluster; pass --confirm to proceed"));
   }
-  auto client = DirectoryClient::Connect(flags.client);
+  auto client = ClusterClient::Connect(flags.client, ClientUse::kNames);
   if (!client.ok()) return Fail(client.status());
   const absl::StatusOr<uint64_t> removed =
       (*client)->directory().Flush((*client)->timeout(), boost::asio::use_future).get();
@@ -44,7 +44,7 @@ void AddFlush(CLI::App& app, Command* chosen) {
       "Until then, for one lease at most, no names are granted. Flushing needs an operator's\n"
       "credentials, or --member and a --local that the node has as a --peer.");
   auto flags = std::make_shared<FlushFlags>();
-  AddDirectoryClientFlags(*command, &flags->client);
+  AddClusterFlags(*command, &flags->client);
   command->add_flag("--confirm", flags->confirm, "required; without it nothing is flushed");
   AddJsonFlag(*command, &flags->json, "print a JSON object: flushed");
   command->callback([=] { *chosen = [flags] { return RunFlush(*flags); }; });

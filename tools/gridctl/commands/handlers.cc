@@ -50,14 +50,20 @@ constexpr milliseconds kTopTimeout{3000};
 absl::StatusOr<MemberReports> Ask(Client& client, const HandlersFlags& flags,
                                   milliseconds default_timeout = kDefaultTimeout) {
   const milliseconds timeout = admin::DurationOr(flags.client.timeout_text, default_timeout);
-  return internal::kMemberReports.CallBlocking(client.peer(), {.of_all = flags.view.of_all},
-                                               {.timeout = timeout});
+  absl::StatusOr<MemberReports> reports = internal::kMemberReports.CallBlocking(
+      client.peer(), {.of_all = flags.view.of_all}, {.timeout = timeout});
+  if (!reports.ok()) return reports;
+  // Replace the text only here, because nodes of 0.11.0 send and compare it.
+  for (internal::MemberReport& member : reports->members) {
+    if (member.error == internal::kServesNoReports)
+      member.error = "is a Manager without grid::Admin";
+  }
+  return reports;
 }
 
 int FailToAsk(const absl::Status& why, const HandlersFlags& flags) {
   if (absl::IsUnimplemented(why)) {
-    Fail(absl::UnimplementedError(absl::StrCat(
-        flags.client.remote, " does not support this command: it runs an older release")));
+    FailWithoutAdmin(flags.client.remote);
   } else {
     FailCall(why);
   }

@@ -12,8 +12,8 @@
 #include "grid/actor/recipients.h"
 #include "grid/admin/settings/command_line.h"
 #include "tools/common/demo_kinds.h"
+#include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"
-#include "tools/gridctl/mesh_client.h"
 #include "tools/gridctl/output.h"
 #include "tools/gridctl/typed_payloads.h"
 
@@ -45,7 +45,7 @@ namespace asio = boost::asio;
 namespace json = boost::json;
 
 struct MessageFlags {
-  DirectoryClientFlags client;
+  ClientFlags client;
   std::string path;
   std::string message;
   std::string type = kDemoMessageName;
@@ -103,8 +103,8 @@ absl::StatusOr<Addressed> AddressOf(const MessageFlags& flags, Routing otherwise
 }
 
 // Asks a connected member that hosts the kind of the first holder, or else of the path.
-absl::StatusOr<TypedPayloads> AskKind(MeshClient& mesh, const MessageFlags& flags, Targets targets,
-                                      const std::vector<Entry>& holders) {
+absl::StatusOr<TypedPayloads> AskKind(ClusterClient& cluster, const MessageFlags& flags,
+                                      Targets targets, const std::vector<Entry>& holders) {
   constexpr std::chrono::milliseconds kQueryTimeout{2'000};
   absl::StatusOr<Name> actor = holders.empty() ? Name::Parse(flags.path) : holders.front().name;
   if (!holders.empty() && targets == Targets::kSubscribers &&
@@ -113,17 +113,17 @@ absl::StatusOr<TypedPayloads> AskKind(MeshClient& mesh, const MessageFlags& flag
   }
   Connection host;
   if (actor.ok()) {
-    const auto view = mesh.members().View();
+    const auto view = cluster.node().members().View();
     for (const Member* member : internal::HostsOfKind(*view, *actor)) {
       if (host.state() != ConnectionState::kConnected)
-        host = mesh.manager().Connection(member->name);
+        host = cluster.node().manager().Connection(member->name);
     }
   }
   if (host.peer() == nullptr && (flags.schema.print || flags.schema.canonical)) {
     return absl::NotFoundError("there is no schema: no member hosts a kind for " + flags.path);
   }
   return TypedPayloads::Ask(host, {.actor = actor.ok() ? actor->text() : "", .message = flags.type},
-                            flags.schema, std::min(mesh.timeout(), kQueryTimeout));
+                            flags.schema, std::min(cluster.timeout(), kQueryTimeout));
 }
 
 // Runs `verb`(recipients, message), once the members of the targets are connected.
@@ -132,11 +132,11 @@ int Run(const MessageFlags& flags, Targets targets, Verb verb) {
   absl::StatusOr<Addressed> to =
       AddressOf(flags, targets == Targets::kOne ? Routing::Random() : Routing::All());
   if (!to.ok()) return Fail(to.status());
-  auto mesh = MeshClient::Connect(flags.client);
-  if (!mesh.ok()) return Fail(mesh.status());
-  const absl::StatusOr<std::vector<Entry>> holders = (*mesh)->Resolve(to->selector);
+  auto cluster = ClusterClient::Connect(flags.client);
+  if (!cluster.ok()) return Fail(cluster.status());
+  const absl::StatusOr<std::vector<Entry>> holders = (*cluster)->Resolve(to->selector);
   if (!holders.ok()) return Fail(holders.status());
-  (*mesh)->ReachHolders(*holders);
+  (*cluster)->ReachHolders(*holders);
   // Whoever is named is asked also while it drains.
   for (const Entry& holder : *holders) {
     if (holder.name.text() == flags.path) to->selector = Selector::Of({holder.name});
@@ -144,15 +144,15 @@ int Run(const MessageFlags& flags, Targets targets, Verb verb) {
   // A call to a single name activates a virtual actor.
   if (const absl::StatusOr<Name> name = Name::Parse(flags.path);
       name.ok() && holders->empty() && targets == Targets::kOne) {
-    (*mesh)->ReachAll();
-    (*mesh)->StartCallees();
+    (*cluster)->ReachAll();
+    (*cluster)->AwaitLoads();
     to->selector = Selector::Of({*name});
   }
-  if (targets == Targets::kSubscribers) (*mesh)->StartCallees();
-  to->policy.deadline = (*mesh)->timeout();
+  if (targets == Targets::kSubscribers) (*cluster)->AwaitLoads();
+  to->policy.deadline = (*cluster)->timeout();
   const Recipients recipients =
-      (*mesh)->actors().To(std::move(to->selector), std::move(to->routing), to->policy);
-  absl::StatusOr<TypedPayloads> payloads = AskKind(**mesh, flags, targets, *holders);
+      (*cluster)->node().actors().To(std::move(to->selector), std::move(to->routing), to->policy);
+  absl::StatusOr<TypedPayloads> payloads = AskKind(**cluster, flags, targets, *holders);
   if (!payloads.ok()) return Fail(payloads.status());
   if (flags.schema.print) return payloads->PrintSchemas();
   const absl::StatusOr<Buffer> encoded = payloads->EncodeMessage(flags.message);
@@ -253,7 +253,7 @@ int RunPub(const MessageFlags& flags) {
 // What all of them take.
 CLI::App* AddMessage(CLI::App& app, const char* name, const char* help, MessageFlags* flags) {
   CLI::App* command = app.add_subcommand(name, help);
-  AddDirectoryClientFlags(*command, &flags->client);
+  AddClusterFlags(*command, &flags->client);
   command
       ->add_option("PATH", flags->path,
                    "an actor's name; if no actor has it, all actors below this path")

@@ -1,21 +1,20 @@
 // gridctl names: who holds what.
 #include <CLI/CLI.hpp>
-#include <boost/asio/use_future.hpp>
 #include <boost/json/object.hpp>
 #include <memory>
 #include <string>
 
 #include "grid/admin/report/entry_output.h"
 #include "grid/admin/settings/command_line.h"
+#include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"
-#include "tools/gridctl/directory_client.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
 namespace {
 
 struct NamesFlags {
-  DirectoryClientFlags client;
+  ClientFlags client;
   std::string path;
   bool attributes = false;
   bool json = false;
@@ -31,14 +30,10 @@ bool PrintEntries(const std::vector<Entry>& entries, bool attributes) {
 int RunNames(const NamesFlags& flags) {
   absl::StatusOr<Selector> selector = SelectorOf(flags.path);
   if (!selector.ok()) return Fail(selector.status());
-  auto client = DirectoryClient::Connect(flags.client);
+  auto client = ClusterClient::Connect(flags.client, ClientUse::kNames);
   if (!client.ok()) return Fail(client.status());
-  const absl::StatusOr<Resolution> found =
-      (*client)
-          ->directory()
-          .Resolve(*std::move(selector), (*client)->timeout(), boost::asio::use_future)
-          .get();
-  if (!found.ok()) return Fail((*client)->Explain(found.status()));
+  const absl::StatusOr<Resolution> found = (*client)->Lookup(*selector);
+  if (!found.ok()) return Fail(found.status());
   const bool printed =
       flags.json ? PrintJson(boost::json::object{{"names", admin::EntriesToJson(found->entries)},
                                                  {"complete", found->complete}})
@@ -58,7 +53,7 @@ int RunNames(const NamesFlags& flags) {
 void AddNames(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand("names", "list the registered names and their holders");
   auto flags = std::make_shared<NamesFlags>();
-  AddDirectoryClientFlags(*command, &flags->client);
+  AddClusterFlags(*command, &flags->client);
   command->add_option("PATH", flags->path, "only this name, and those below it: realm/kind/...");
   command->add_flag("--attributes", flags->attributes,
                     "show attributes, except those whose key begins with _");

@@ -24,8 +24,8 @@
 #include "grid/admin/settings/yaml_scan.h"
 #include "grid/base/read_file.h"
 #include "grid/directory/watch_view.h"
+#include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"
-#include "tools/gridctl/mesh_client.h"
 #include "tools/gridctl/output.h"
 #include "tools/gridctl/patrol_file.h"
 
@@ -38,24 +38,24 @@ namespace asio = boost::asio;
 constexpr std::chrono::seconds kDefaultOnce{60};
 
 struct PatrolFlags {
-  DirectoryClientFlags client;
+  ClientFlags client;
   std::string file;
   bool once = false;
   bool json = false;
 };
 
 // The kinds of a file, each with its Patrol, and what is seen of their actors. Everything on the
-// mesh's thread, but for what says otherwise.
+// control thread, but for what says otherwise.
 class Patrols {
  public:
-  Patrols(MeshClient& mesh, const PatrolFlags& flags, std::shared_ptr<LogSink> log)
-      : mesh_(mesh), flags_(flags), log_(std::move(log)) {}
+  Patrols(ClusterClient& cluster, const PatrolFlags& flags, std::shared_ptr<LogSink> log)
+      : cluster_(cluster), flags_(flags), log_(std::move(log)) {}
   // Any other thread.
   ~Patrols() {
     for (Patrolled& kind : kinds_) kind.watcher.Close();
     for (std::future<void>& watching : watching_) watching.wait();
     std::promise<void> gone;
-    asio::post(mesh_.io(), [&] {
+    asio::post(cluster_.io(), [&] {
       kinds_.clear();
       gone.set_value();
     });
@@ -68,14 +68,14 @@ class Patrols {
   absl::Status Begin(const std::vector<PatrolEntry>& entries) {
     kinds_.reserve(entries.size());
     for (const PatrolEntry& entry : entries) {
-      absl::StatusOr<Watcher> watcher = mesh_.directory().Watch(Selector::Under(entry.kind));
+      absl::StatusOr<Watcher> watcher = cluster_.directory().Watch(Selector::Under(entry.kind));
       if (!watcher.ok()) return watcher.status();
       kinds_.push_back({.wanted = entry,
                         .watcher = *std::move(watcher),
                         .view = WatchView(Selector::Under(entry.kind), 1)});
     }
     for (Patrolled& kind : kinds_) {
-      watching_.push_back(asio::co_spawn(mesh_.io(), Watch(kind), asio::use_future));
+      watching_.push_back(asio::co_spawn(cluster_.io(), Watch(kind), asio::use_future));
     }
     return absl::OkStatus();
   }
@@ -119,8 +119,8 @@ class Patrols {
     const PatrolEntry& wanted = kind.wanted;
     if (!wanted.each_member) return PlanPatrol(wanted.kind, wanted.count, held);
     const Attributes with = wanted.placement.has_value() ? wanted.placement->with() : Attributes();
-    return PlanEachMember(wanted.kind, MembersFor(wanted.kind, with, *mesh_.members().View()),
-                          held);
+    return PlanEachMember(wanted.kind,
+                          MembersFor(wanted.kind, with, *cluster_.node().members().View()), held);
   }
 
   asio::awaitable<void> Watch(Patrolled& kind) {
@@ -158,15 +158,15 @@ class Patrols {
 
   void Supervise(Patrolled& kind) {
     const PatrolEntry& entry = kind.wanted;
-    PatrolOptions options{.io = &mesh_.io(),
+    PatrolOptions options{.io = &cluster_.io(),
                           .path = entry.kind,
                           .count = Activation::Count(entry.count).count(),
                           .each_member = entry.each_member,
                           .placement = entry.placement,
                           .parameters = entry.parameters,
                           .log = log_};
-    auto patrol =
-        Patrol::Make(mesh_.directory(), mesh_.members(), mesh_.starter(), std::move(options));
+    auto patrol = Patrol::Make(cluster_.directory(), cluster_.node().members(),
+                               cluster_.node().starter(), std::move(options));
     if (!patrol.ok()) return End(patrol.status());
     kind.patrol = *std::move(patrol);
   }
@@ -200,7 +200,7 @@ class Patrols {
     if (!printed) End(absl::UnavailableError("can't write to standard output"));
   }
 
-  MeshClient& mesh_;
+  ClusterClient& cluster_;
   const PatrolFlags& flags_;
   const std::shared_ptr<LogSink> log_;
   std::vector<Patrolled> kinds_;
@@ -211,12 +211,12 @@ class Patrols {
 };
 
 // Waits for the end, with --once no longer than `limit`.
-absl::Status Wait(MeshClient& mesh, Patrols& patrols, const PatrolFlags& flags) {
+absl::Status Wait(ClusterClient& cluster, Patrols& patrols, const PatrolFlags& flags) {
   std::future<absl::Status> ended = patrols.Ended();
   if (!flags.once) return ended.get();
-  const auto limit = admin::DurationOr(flags.client.client.timeout_text, kDefaultOnce);
+  const auto limit = admin::DurationOr(flags.client.timeout_text, kDefaultOnce);
   if (ended.wait_for(limit) != std::future_status::ready) {
-    asio::post(mesh.io(), [&patrols, limit] {
+    asio::post(cluster.io(), [&patrols, limit] {
       patrols.End(absl::DeadlineExceededError(absl::StrCat(
           "the desired state was not reached after ", limit.count(), " ms: ", patrols.Open())));
     });
@@ -232,20 +232,19 @@ int RunPatrol(const PatrolFlags& flags) {
   const auto entries = ParsePatrolFile(path, *text, &warnings);
   for (const std::string& warning : warnings) admin::PrintError("gridctl", "warning: " + warning);
   if (!entries.ok()) return Fail(entries.status());
-  auto mesh = MeshClient::Connect(flags.client, DirectoryUse::kPatrol);
-  if (!mesh.ok()) return Fail(mesh.status());
+  auto cluster = ClusterClient::Connect(flags.client, ClientUse::kPatrol);
+  if (!cluster.ok()) return Fail(cluster.status());
   // Otherwise the first actors all come to life on those that are there first.
-  (*mesh)->ReachAll();
-  (*mesh)->FollowLoads();
-  const auto log =
-      SpdlogLog("gridctl", flags.client.client.verbose ? LogLevel::kDebug : LogLevel::kInfo);
-  Patrols patrols(**mesh, flags, log);
-  asio::signal_set signals((*mesh)->io(), SIGINT, SIGTERM);
+  (*cluster)->ReachAll();
+  for (const PatrolEntry& entry : *entries) (*cluster)->AwaitLoads(entry.placement);
+  const auto log = SpdlogLog("gridctl", flags.client.verbose ? LogLevel::kDebug : LogLevel::kInfo);
+  Patrols patrols(**cluster, flags, log);
+  asio::signal_set signals((*cluster)->io(), SIGINT, SIGTERM);
   signals.async_wait([&](const boost::system::error_code& ec, int) {
     if (!ec) patrols.End(flags.once ? absl::CancelledError("interrupted") : absl::OkStatus());
   });
   if (absl::Status status = patrols.Begin(*entries); !status.ok()) return Fail(status);
-  const absl::Status ended = Wait(**mesh, patrols, flags);
+  const absl::Status ended = Wait(**cluster, patrols, flags);
   return ended.ok() ? 0 : Fail(ended);
 }
 
@@ -268,7 +267,7 @@ void AddPatrol(CLI::App& app, Command* chosen) {
       "one active supervisor, either gridctl or a program. The others name it and wait until it\n"
       "exits or its lease expires. --once succeeds no matter which supervisor did the work.");
   auto flags = std::make_shared<PatrolFlags>();
-  AddDirectoryClientFlags(*command, &flags->client);
+  AddClusterFlags(*command, &flags->client);
   command->add_option("FILE", flags->file, "file with the desired actors; - is stdin")->required();
   command->add_flag("--once", flags->once,
                     "exit when the desired state is reached; fail after --timeout (default: 60s)");

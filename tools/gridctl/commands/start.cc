@@ -10,15 +10,15 @@
 #include "grid/actor/placement.h"
 #include "grid/base/host_url.h"
 #include "grid/node/manager_options.h"
+#include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"
-#include "tools/gridctl/mesh_client.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
 namespace {
 
 struct StartFlags {
-  DirectoryClientFlags client;
+  ClientFlags client;
   std::string name;
   std::string on;
   std::string placement;
@@ -63,25 +63,22 @@ std::set<std::string> HostsOf(const MembershipView& view, const Name& name) {
 
 int RunStart(StartFlags flags) {
   if (!flags.on.empty()) {
-    absl::StatusOr<std::string> member =
-        internal::TypedHost("--on", flags.on, flags.client.client.node);
+    absl::StatusOr<std::string> member = internal::TypedHost("--on", flags.on, flags.client.node);
     if (!member.ok()) return Fail(member.status());
     flags.on = NormalName(*member);
   }
   absl::StatusOr<StartRequest> request = RequestOf(flags);
   if (!request.ok()) return Fail(request.status());
-  auto mesh = MeshClient::Connect(flags.client);
-  if (!mesh.ok()) return Fail(mesh.status());
-  request->policy.deadline = (*mesh)->timeout();
+  auto cluster = ClusterClient::Connect(flags.client);
+  if (!cluster.ok()) return Fail(cluster.status());
+  request->policy.deadline = (*cluster)->timeout();
   const std::string name = request->name.text();
-  if (!flags.on.empty()) (*mesh)->AwaitMember(flags.on);
-  (*mesh)->Reach(flags.on.empty() ? HostsOf(*(*mesh)->members().View(), request->name)
-                                  : std::set<std::string>{flags.on});
-  if (request->placement.has_value() ? request->placement->mode() == Placement::Mode::kLeast
-                                     : (*mesh)->AnyKindPlacesByLoad())
-    (*mesh)->FollowLoads();
+  if (!flags.on.empty()) (*cluster)->AwaitMember(flags.on);
+  (*cluster)->Reach(flags.on.empty() ? HostsOf(*(*cluster)->node().members().View(), request->name)
+                                     : std::set<std::string>{flags.on});
+  (*cluster)->AwaitLoads(request->placement);
   const absl::StatusOr<StartResult> started =
-      (*mesh)->starter().Start(*std::move(request), boost::asio::use_future).get();
+      (*cluster)->node().starter().Start(*std::move(request), boost::asio::use_future).get();
   if (!started.ok()) {
     if (flags.json) PrintJson(ErrorToJson(started.status()));
     return FailCall(started.status());
@@ -102,7 +99,7 @@ void AddStart(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand("start", "start an actor and print where it runs");
   command->footer("The command also succeeds if the actor is already running.");
   auto flags = std::make_shared<StartFlags>();
-  AddDirectoryClientFlags(*command, &flags->client);
+  AddClusterFlags(*command, &flags->client);
   command->add_option("NAME", flags->name, "REALM/KIND/KEY: the path of its kind, and a key")
       ->required();
   CLI::Option* on = command->add_option("--on", flags->on, "on this member and no other");

@@ -16,8 +16,8 @@
 #include "grid/admin/settings/command_line.h"
 #include "grid/admin/settings/duration_option.h"
 #include "grid/node/manager_options.h"
+#include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"
-#include "tools/gridctl/mesh_client.h"
 #include "tools/gridctl/operate.h"
 #include "tools/gridctl/output.h"
 
@@ -33,7 +33,7 @@ constexpr milliseconds kDefaultLimit{30'000};
 constexpr size_t kAtATime = 64;
 
 struct StopFlags {
-  DirectoryClientFlags client;
+  ClientFlags client;
   std::string path;  // of drain also a member
   std::string mode = "after-queue";
   std::string limit;  // empty: kDefaultLimit
@@ -66,8 +66,8 @@ bool PrintStopped(const Entry& entry, const absl::StatusOr<StopResult>& stopped,
 }
 
 // Stops all of them, some at a time; prints what became of each, in their order.
-int StopAll(MeshClient& mesh, const std::vector<Entry>& entries, const StopFlags& flags) {
-  mesh.ReachHolders(entries);
+int StopAll(ClusterClient& cluster, const std::vector<Entry>& entries, const StopFlags& flags) {
+  cluster.ReachHolders(entries);
   const milliseconds limit = admin::DurationOr(flags.limit, kDefaultLimit);
   std::deque<std::pair<Entry, std::future<absl::StatusOr<StopResult>>>> under_way;
   bool failed = false, printed = true;
@@ -84,8 +84,9 @@ int StopAll(MeshClient& mesh, const std::vector<Entry>& entries, const StopFlags
                         .epoch = entry.epoch,
                         .mode = kModes.at(flags.mode),
                         .limit = limit,
-                        .timeout = limit + mesh.timeout()};
-    under_way.emplace_back(entry, mesh.starter().Stop(std::move(request), asio::use_future));
+                        .timeout = limit + cluster.timeout()};
+    under_way.emplace_back(entry,
+                           cluster.node().starter().Stop(std::move(request), asio::use_future));
   }
   while (!under_way.empty()) finish();
   if (!printed) return CantWrite();
@@ -93,13 +94,13 @@ int StopAll(MeshClient& mesh, const std::vector<Entry>& entries, const StopFlags
 }
 
 // Resolves and stops; nobody there is a failure.
-int StopSelected(MeshClient& mesh, Selector selector, const StopFlags& flags) {
-  const absl::StatusOr<std::vector<Entry>> entries = mesh.Resolve(std::move(selector));
+int StopSelected(ClusterClient& cluster, const Selector& selector, const StopFlags& flags) {
+  const absl::StatusOr<std::vector<Entry>> entries = cluster.Resolve(selector);
   if (!entries.ok()) return Fail(entries.status());
   const char* const hint =
       absl::StrContains(flags.path, "/") ? "" : "; a member is written HOST:PORT";
   if (entries->empty()) return Fail(absl::NotFoundError("no actor at " + flags.path + hint));
-  return StopAll(mesh, *entries, flags);
+  return StopAll(cluster, *entries, flags);
 }
 
 int RunStop(const StopFlags& flags) {
@@ -109,32 +110,33 @@ int RunStop(const StopFlags& flags) {
         absl::StrCat(name.status().message(),
                      "; stop needs a full name; use drain for all actors below a path")));
   }
-  auto mesh = MeshClient::Connect(flags.client);
-  if (!mesh.ok()) return Fail(mesh.status());
-  return StopSelected(**mesh, Selector::Of({*name}), flags);
+  auto cluster = ClusterClient::Connect(flags.client);
+  if (!cluster.ok()) return Fail(cluster.status());
+  return StopSelected(**cluster, Selector::Of({*name}), flags);
 }
 
 // Returns how many actors drain with the member.
-absl::StatusOr<uint64_t> AskToDrain(MeshClient& mesh, const StopFlags& flags) {
-  const Connection member = mesh.manager().Connection(flags.path);
-  if (flags.client.client.admin_token_file.empty()) {
-    return DrainMember(member, mesh.timeout(), asio::use_future).get();
+absl::StatusOr<uint64_t> AskToDrain(ClusterClient& cluster, const StopFlags& flags) {
+  const Connection member = cluster.node().manager().Connection(flags.path);
+  if (flags.client.admin_token_file.empty()) {
+    return DrainMember(member, cluster.timeout(), asio::use_future).get();
   }
-  const absl::StatusOr<admin::Operated> done =
-      Operate(member, flags.client.client, {.what = "drain"});
+  const absl::StatusOr<admin::Operated> done = Operate(member, flags.client, {.what = "drain"});
   if (!done.ok()) return done.status();
   return done->actors;
 }
 
-int DrainOne(MeshClient& mesh, const StopFlags& flags) {
-  if (mesh.members().View()->Find(flags.path) == nullptr) {
+int DrainOne(ClusterClient& cluster, const StopFlags& flags) {
+  const std::shared_ptr<const MembershipView> view = cluster.node().members().View();
+  if (const Member* const member = view->Find(flags.path);
+      member == nullptr || member->state == MemberState::kDown) {
     return Fail(absl::NotFoundError(absl::StrCat(flags.path, " is not a member")));
   }
-  mesh.Reach({flags.path});
-  const absl::StatusOr<uint64_t> marked = AskToDrain(mesh, flags);
+  cluster.Reach({flags.path});
+  const absl::StatusOr<uint64_t> marked = AskToDrain(cluster, flags);
   if (!marked.ok()) {
     if (flags.json) PrintJson(ErrorToJson(marked.status()));
-    return FailOperation(marked.status(), flags.client.client);
+    return FailOperation(marked.status(), flags.client);
   }
   const bool printed =
       flags.json
@@ -147,17 +149,16 @@ int RunDrain(StopFlags flags) {
   // No path has a colon.
   const bool member = flags.path.find(':') != std::string::npos;
   if (member) {
-    absl::StatusOr<std::string> name =
-        internal::TypedHost("MEMBER", flags.path, flags.client.client.node);
+    absl::StatusOr<std::string> name = internal::TypedHost("MEMBER", flags.path, flags.client.node);
     if (!name.ok()) return Fail(name.status());
     flags.path = *std::move(name);
   }
   absl::StatusOr<Path> path = member ? Path::Root() : Path::Parse(flags.path);
   if (!path.ok()) return Fail(path.status());
-  auto mesh = MeshClient::Connect(flags.client);
-  if (!mesh.ok()) return Fail(mesh.status());
-  if (member) return DrainOne(**mesh, flags);
-  return StopSelected(**mesh, Selector::Under(*std::move(path)), flags);
+  auto cluster = ClusterClient::Connect(flags.client);
+  if (!cluster.ok()) return Fail(cluster.status());
+  if (member) return DrainOne(**cluster, flags);
+  return StopSelected(**cluster, Selector::Under(*std::move(path)), flags);
 }
 
 void AddLimit(CLI::App& command, StopFlags* flags) {
@@ -170,7 +171,7 @@ void AddLimit(CLI::App& command, StopFlags* flags) {
 void AddStop(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand("stop", "stop an actor, wherever it runs");
   auto flags = std::make_shared<StopFlags>();
-  AddDirectoryClientFlags(*command, &flags->client);
+  AddClusterFlags(*command, &flags->client);
   command
       ->add_option("PATH", flags->path,
                    "the actor's full name; a shared name stops all its holders")
@@ -197,7 +198,7 @@ void AddDrain(CLI::App& app, Command* chosen) {
       "operator's credentials, the node's --admin-token-file, or --member with a peer's name.\n"
       "The actors below a path handle their queued messages and then stop.");
   auto flags = std::make_shared<StopFlags>();
-  AddDirectoryClientFlags(*command, &flags->client);
+  AddClusterFlags(*command, &flags->client);
   command->add_option("PATH", flags->path, "a member's URL, or a path of actors")->required();
   AddLimit(*command, flags.get());
   AddJsonFlag(*command, &flags->json,

@@ -35,8 +35,6 @@ struct StreamFlags {
   std::string payload;
   bool has_payload = false;
   uint32_t capacity = 0;  // 0: not given
-  bool typed = false;
-  bool raw = false;
   SchemaFlags schema;
   bool no_input = false;
   bool json = false;
@@ -59,8 +57,7 @@ absl::StatusOr<Stream> Open(Client& client, const StreamFlags& flags, const Hand
 }
 
 // Cancels the stream at a line that can't be sent, and returns the reason.
-absl::Status WriteLines(LineReader& lines, Stream& stream, const StreamFlags& flags,
-                        const TypedPayloads& payloads) {
+absl::Status WriteLines(LineReader& lines, Stream& stream, const TypedPayloads& payloads) {
   std::string line;
   for (uint64_t number = 1;; ++number) {
     const auto refuse = [&](const absl::Status& why) {
@@ -71,12 +68,10 @@ absl::Status WriteLines(LineReader& lines, Stream& stream, const StreamFlags& fl
     const absl::StatusOr<bool> more = lines.Next(&line);
     if (!more.ok()) return refuse(more.status());
     if (!*more) break;
-    const absl::StatusOr<bool> converts =
-        flags.typed || flags.raw ? flags.typed : payloads.ConvertsInput(line);
-    if (!converts.ok()) return refuse(converts.status());
-    absl::StatusOr<Buffer> message = *converts ? payloads.EncodeInput(line) : Buffer::CopyOf(line);
-    if (!message.ok()) return refuse(message.status());
-    const absl::Status written = stream.WriteBlocking(*std::move(message));
+    TypedPayloads::Converted converted = payloads.ConvertInput(line);
+    if (!converted.ok()) return refuse(converted.status());
+    const absl::Status written = stream.WriteBlocking(
+        converted->has_value() ? **std::move(converted) : Buffer::CopyOf(line));
     if (IsSafeToRetry(written) && !IsRemote(written)) return refuse(written);
     // Any other failure is the stream's end, which the reader reports after the last messages.
     if (!written.ok()) return absl::OkStatus();
@@ -88,7 +83,7 @@ absl::Status WriteLines(LineReader& lines, Stream& stream, const StreamFlags& fl
 absl::Status PrintStreamMessage(const Buffer& payload, const StreamFlags& flags,
                                 const TypedPayloads& payloads) {
   bool printed = false;
-  if (flags.typed) {
+  if (flags.schema.always_converts()) {
     const absl::StatusOr<std::string> line = payloads.DecodeResponse(payload);
     if (!line.ok()) {
       return absl::DataLossError(absl::StrCat(
@@ -125,25 +120,20 @@ int RunStream(StreamFlags flags) {
   if (!client.ok()) return Fail(client.status());
   if (absl::Status found = ResolveHandler(**client, flags.client, &flags.handler); !found.ok())
     return Fail(found);
-  flags.typed = flags.typed || flags.schema.canonical;
   const absl::StatusOr<TypedPayloads> payloads =
       AskPayloads(**client, flags.client, flags.handler, flags.schema);
   if (!payloads.ok()) return Fail(payloads.status());
   if (flags.schema.print) return payloads->PrintSchemas();
-  absl::StatusOr<bool> converts = flags.has_payload && !flags.raw;
-  if (*converts && !flags.typed) converts = payloads->ConvertsRequest(flags.payload);
-  if (!converts.ok()) return Fail(internal::PayloadError("--payload", converts.status()));
-  if (*converts) {
-    const absl::StatusOr<Buffer> packed = payloads->EncodeRequest(flags.payload);
-    if (!packed.ok()) return Fail(internal::PayloadError("--payload", packed.status()));
-    flags.payload = AsText(packed->view());
+  if (flags.has_payload) {
+    const TypedPayloads::Converted converted = payloads->ConvertRequest(flags.payload);
+    if (!converted.ok()) return Fail(internal::PayloadError("--payload", converted.status()));
+    if (converted->has_value()) flags.payload = AsText((*converted)->view());
   }
   absl::StatusOr<Stream> stream = Open(**client, flags, *meta, has_input);
   if (!stream.ok()) return FailCall(stream.status());
   std::thread writer;
   absl::Status input;
-  if (has_input)
-    writer = std::thread([&] { input = WriteLines(lines, *stream, flags, *payloads); });
+  if (has_input) writer = std::thread([&] { input = WriteLines(lines, *stream, *payloads); });
   const absl::Status ended = PrintMessages(*stream, flags, *payloads);
   lines.Stop();
   if (writer.joinable()) writer.join();
@@ -171,11 +161,11 @@ void AddStream(CLI::App& app, Command* chosen) {
                    "for a peer of protocol version 1: the handler's capacity, both ways; default: "
                    "values that always work")
       ->check(CLI::Range(1u, kMaxCapacity));
-  command->add_flag("--typed", flags->typed,
+  command->add_flag("--typed", flags->schema.typed,
                     "for a typed handler: convert the payload and each line from JSON by "
                     "its schema, and each message back");
   AddSchemaFlags(*command, &flags->schema);
-  command->add_flag("--raw", flags->raw, "send the payload and the lines as they are")
+  command->add_flag("--raw", flags->schema.raw, "send the payload and the lines as they are")
       ->excludes("--typed", "--canonical");
   command->add_flag("--no-input", flags->no_input, "do not read standard input");
   AddJsonFlag(*command, &flags->json,

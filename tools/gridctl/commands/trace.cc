@@ -50,10 +50,7 @@ int RunTrace(Client& client, TraceFlags& flags) {
   if (!stream.ok()) return FailCall(stream.status());
   for (uint64_t shown = 0; flags.count == 0 || shown < flags.count;) {
     auto next = stream->ReadBlocking();
-    if (absl::IsUnimplemented(next.status())) {
-      return Fail(absl::UnimplementedError(absl::StrCat(
-          flags.client.remote, " does not support this command: it runs an older release")));
-    }
+    if (absl::IsUnimplemented(next.status())) return FailWithoutAdmin(flags.client.remote);
     if (!next.ok()) return FailCall(next.status());
     if (!next->has_value()) break;
     TracedCalls& ended = **next;

@@ -9,15 +9,15 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/admin/report/entry_output.h"
+#include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"
-#include "tools/gridctl/directory_client.h"
 #include "tools/gridctl/output.h"
 
 namespace grid::tools {
 namespace {
 
 struct WatchFlags {
-  DirectoryClientFlags client;
+  ClientFlags client;
   std::string path;
   uint64_t count = 0;  // 0: any number
   bool attributes = false;
@@ -58,7 +58,7 @@ bool PrintEvent(const WatchEvent& event, const WatchFlags& flags) {
 int RunWatch(const WatchFlags& flags) {
   absl::StatusOr<Selector> selector = SelectorOf(flags.path);
   if (!selector.ok()) return Fail(selector.status());
-  auto client = DirectoryClient::Connect(flags.client);
+  auto client = ClusterClient::Connect(flags.client, ClientUse::kNames);
   if (!client.ok()) return Fail(client.status());
   absl::StatusOr<Watcher> watching = (*client)->directory().Watch(*std::move(selector));
   if (!watching.ok()) return Fail((*client)->Explain(watching.status()));
@@ -88,7 +88,7 @@ void AddWatch(CLI::App& app, Command* chosen) {
       "resynchronised (all names again, after the directory was unreachable).\n"
       "SIGINT and SIGTERM end the command with status 0.");
   auto flags = std::make_shared<WatchFlags>();
-  AddDirectoryClientFlags(*command, &flags->client);
+  AddClusterFlags(*command, &flags->client);
   command->add_option("PATH", flags->path, "only this name, and those below it: realm/kind/...");
   command
       ->add_option("--count", flags->count, "exit after this many events, including the snapshot")
