@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "tests/scenario/calls/upload_kit.h"
+#include "tests/scenario/leak_checks.h"
 #include "tests/scenario/scenario.h"
 
 namespace grid::quorum_stream_test {
@@ -311,10 +312,14 @@ TEST_F(QuorumStreamTest, ReplicaThatCommitsLateGetsAllCopies_AndStandsInWithoutD
   }
   ASSERT_GT(group_->Stats().dropped, 0u);
   disks_[1].fault = Fault::kHangs;
-  EXPECT_EQ(Put(Open({}, {.timeout = seconds(4)}), 2), absl::OkStatus());
+  const TimePoint begun = cluster().Now();
+  EXPECT_EQ(Put(Open(), 2), absl::OkStatus());
+  EXPECT_LT(cluster().Now() - begun, seconds(4));
   EXPECT_EQ(disks_[2].files.size(), 40 + 1u);
   disks_[1].fault = Fault::kNone;
-  cluster().RunFor(seconds(2));  // its handler must end before the disk does
+  EXPECT_EQ(ResultOf(1), absl::OkStatus());
+  EXPECT_EQ(disks_[1].files["a"], Numbers(2));
+  ExpectWorkEnds(cluster());  // the handlers must end before their disks
 }
 
 TEST_F(QuorumStreamTest, ReplicaThatHasReadItsUploadsMayCommitThemLate) {
@@ -370,10 +375,11 @@ TEST_F(QuorumStreamTest, ReplicaWithStuckStreamsStandsInAtOnce) {
   ASSERT_GT(group_->Stats().dropped, 0u);
   std::swap(disks_[1].fault, disks_[2].fault);
   const TimePoint begun = cluster().Now();
-  EXPECT_EQ(put(), absl::OkStatus());
+  EXPECT_EQ(Put(Open(), 1), absl::OkStatus());
   EXPECT_LT(cluster().Now() - begun, seconds(1));
   disks_[1].fault = Fault::kNone;
-  cluster().RunFor(seconds(2));
+  EXPECT_EQ(ResultOf(1), absl::OkStatus());
+  ExpectWorkEnds(cluster());
 }
 
 TEST_F(QuorumStreamTest, StatsShowTheBacklogs_AndCountASharedMessageOnce) {
