@@ -17,6 +17,15 @@ constexpr Duration kCloseBound = std::chrono::seconds(1);
 // at once.
 constexpr uint8_t kMask = 0xa5;
 
+// On a slow link the receiver sees a partial read this often, because a socket delivers the bytes of a
+// large message steadily.
+constexpr Duration kPartialReadInterval = std::chrono::milliseconds(10);
+
+// A rate of 0 is unlimited.
+Duration TimeToSend(size_t bytes, uint64_t rate) {
+  return std::chrono::nanoseconds(rate == 0 ? 0 : bytes * 1'000'000'000 / rate);
+}
+
 }  // namespace
 
 class MemoryLink::EndTransport final : public Transport {
@@ -186,9 +195,7 @@ void MemoryLink::SendEnd(int from, std::string detail) {
 void MemoryLink::Send(int from, Chunk chunk) {
   End& sender = ends_[from];
   sender.sent_until = std::max(sender.sent_until, context_->events.Now());
-  if (const uint64_t rate = context_->options.bytes_per_second; rate != 0) {
-    sender.sent_until += std::chrono::nanoseconds(chunk.bytes * 1'000'000'000 / rate);
-  }
+  sender.sent_until += TimeToSend(chunk.bytes, context_->options.bytes_per_second);
   // In order: nothing overtakes.
   sender.last_arrival = std::max(sender.last_arrival, sender.sent_until + context_->Latency());
   chunk.arrival = sender.last_arrival;
@@ -205,8 +212,10 @@ void MemoryLink::ScheduleDelivery(int from) {
   End& sender = ends_[from];
   if (sender.delivery_scheduled || sender.chunks.empty() || frozen_) return;
   sender.delivery_scheduled = true;
-  const Duration delay =
-      std::max(Duration::zero(), sender.chunks.front().arrival - context_->events.Now());
+  const Chunk& next = sender.chunks.front();
+  Duration delay = std::max(Duration::zero(), next.arrival - context_->events.Now());
+  if (TimeToSend(next.bytes, context_->options.bytes_per_second) > kPartialReadInterval)
+    delay = std::min(delay, kPartialReadInterval);
   After(delay, 1 - from, [from](MemoryLink& link) { link.Deliver(from); });
 }
 
@@ -217,7 +226,15 @@ void MemoryLink::Deliver(int from) {
   if (sender.chunks.empty() || frozen_) return;
   // An end that has not started yet is called upon again by Start.
   if (receiver.attached && !receiver.started) return;
-  if (sender.chunks.front().arrival > context_->events.Now()) return ScheduleDelivery(from);
+  const bool reads = receiver.attached && !receiver.closed && !receiver.closing;
+  if (const Duration left = sender.chunks.front().arrival - context_->events.Now();
+      left > Duration::zero()) {
+    const bool has_begun =
+        left < TimeToSend(sender.chunks.front().bytes, context_->options.bytes_per_second);
+    ScheduleDelivery(from);
+    if (has_begun && reads) receiver.handler->OnReadEnd();
+    return;
+  }
 
   const Chunk chunk = std::move(sender.chunks.front());
   sender.chunks.pop_front();
@@ -225,7 +242,7 @@ void MemoryLink::Deliver(int from) {
   ScheduleDelivery(from);
   Pump(from);
   if (chunk.ends_connection) return DeliverEnd(from, chunk.detail);
-  if (!chunk.ends_message || receiver.closed || receiver.closing || !receiver.attached) return;
+  if (!chunk.ends_message || !reads) return;
 
   if (chunk.message.size() > receiver.max_message_bytes) {
     SendEnd(1 - from, "message too big");

@@ -26,6 +26,30 @@ class MemoryTransportTest : public MemoryNetworkTest {
   void SetUp() override { Connect(); }
 };
 
+class SlowMemoryTransportTest : public MemoryNetworkTest, public TransportHandler {
+ protected:
+  SlowMemoryTransportTest() : MemoryNetworkTest({.bytes_per_second = 100'000}) {}
+  void OnMessage(BytesView) override { arrived_ = clock_->Now(); }
+  void OnReadEnd() override { reads_.push_back(clock_->Now()); }
+  void OnWritten() override {}
+  void OnClosed(CloseCause, std::string_view) override {}
+
+  TimePoint arrived_;
+  std::vector<TimePoint> reads_;
+};
+
+TEST_F(SlowMemoryTransportTest, BytesOfALargeMessageArriveSteadily) {
+  Connect();
+  acceptor_.transport->SetHandler(this);
+  const TimePoint sent = clock_->Now();
+  dialer_.Write(std::string(20'000, 'x'));
+  RunFor(seconds(1));
+  EXPECT_GE(arrived_ - sent, milliseconds(200));
+  TimePoint last = sent;
+  for (const TimePoint read : reads_) EXPECT_LE(read - std::exchange(last, read), milliseconds(10));
+  EXPECT_EQ(last, arrived_);
+}
+
 TEST_F(MemoryTransportTest, MessagesArriveWholeInOrderAndLater) {
   std::vector<std::string> sent;
   for (int i = 0; i < 20; ++i) {

@@ -199,9 +199,7 @@ def draw_crossing(seed: int) -> Plan:
     members, clients = 3, chance.randint(0, 1)
     publisher = chance.randrange(members + clients)
     subscribers = (chance.choice([node for node in range(members) if node != publisher]),)
-    # The simulated network delivers each piece of a download at once. A slower link would be silent between two pieces
-    # for longer than an acknowledgement may take, whereas a socket delivers their bytes steadily.
-    mbit, downloads, duration = chance.choice([50, 50, 100]), chance.choice([1, 2, 8]), 3_000
+    mbit, downloads, duration = chance.choice([10, 20, 50, 100]), chance.choice([1, 2, 8]), 4_000
     begin = TRAFFIC_BEGIN + 1_000
     flows = [Flow("flow0", "download", "quiet", publisher, subscribers, downloads,
                   mbit * 125 * duration // downloads, range(begin, begin + 1))]
