@@ -359,6 +359,16 @@ TEST_F(DrainMemberProgramsTest, AMemberThatDrainsGetsNoMore_AndRunsOn) {
   EXPECT_THAT(unknown.err, OneLineWith("http://127.0.0.1:1 is not a member"));
 }
 
+TEST_F(DrainMemberProgramsTest, GridctlAsAMemberDoesNotJoin) {
+  Process watch({kGridctl, "watch", "demo", "--remote", east_, "--member", "--local", operator_});
+  ASSERT_TRUE(watch.WaitForOutput("snapshot", kLimit)) << watch.err();
+  ASSERT_EQ(Gridctl({"start", "demo/echo/1"}).status, 0);
+  ASSERT_TRUE(watch.WaitForOutput("demo/echo/1", kLimit)) << watch.err();
+  EXPECT_THAT(Gridctl({"names", "sys/member"}).out, Not(HasSubstr(operator_)));
+  EXPECT_THAT(Gridctl({"members"}).out,
+              Not(::testing::ContainsRegex(operator_ + " +(up|joining)")));
+}
+
 TEST_F(ActorsProgramsTest, PatrolKeepsWhatTheFileSays) {
   WaitForMembers();
   const TempDir dir;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "grid/node.h"
 #include "handlers/single_handler.h"
@@ -69,6 +70,29 @@ TEST_F(PayloadsTest, EmptyPayloadsAreAccepted) {
   ASSERT_EQ(node.Start(), absl::OkStatus());
   EXPECT_EQ(Run({"call", "14", "--payload", "{}"}), "5\n");
   EXPECT_EQ(Run({"call", "15", "--payload", ""}), Run({"call", "15"}));
+}
+
+TEST_F(PayloadsTest, InspectingAPlainManagerNamesTheMissingAdmin) {
+  Manager server({.local = names_.node});
+  ASSERT_TRUE(server.StartListening().ok());
+  for (const Arguments& command : std::vector<Arguments>{{"handlers"},
+                                                         {"handlers", "--offered"},
+                                                         {"trace"},
+                                                         {"status"},
+                                                         {"connections"},
+                                                         {"log-level"}}) {
+    const std::string error = Run(command);
+    EXPECT_THAT(error, HasSubstr("grid::Admin")) << command[0];
+    EXPECT_THAT(error, ::testing::Not(HasSubstr("older"))) << command[0];
+  }
+  ASSERT_EQ(server.AddPeer(names_.dialler), absl::OkStatus());
+  Node peer({.local = names_.dialler, .members = {names_.node}, .directory = "none"});
+  ASSERT_EQ(peer.Start(), absl::OkStatus());
+  ASSERT_TRUE(WaitUntil([&] {
+    return peer.manager().Connection(names_.node).state() == ConnectionState::kConnected;
+  }));
+  EXPECT_THAT(RunProgram({kGridctl, "handlers", "--all", "--json", "--remote", names_.dialler}).out,
+              HasSubstr("without grid::Admin"));
 }
 
 TEST_F(PayloadsTest, WithoutASchemaNoNumberBecomesAnother) {

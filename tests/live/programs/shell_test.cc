@@ -39,6 +39,13 @@ TEST_F(ShellTest, AScriptEndsAtTheFirstFailure) {
   EXPECT_THAT(result.err, OneLineWith("unknown command nonsense"));
 }
 
+TEST_F(ShellTest, AClosedStandardInputIsAnEmptyScript) {
+  const Result result =
+      RunProgram({"sh", "-c", R"(exec "$0" shell --remote "$1" <&-)", kGridctl, names_.node});
+  EXPECT_EQ(result.status, 0);
+  EXPECT_EQ(result.out + result.err, "");
+}
+
 TEST_F(ShellTest, NoCommandChangesTheNextOne) {
   const Result result =
       Gridctl({"shell"}, "connections --output yaml\nconnections --json\ncontext other\n");
