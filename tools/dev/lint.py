@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Runs flake8 on Python files, mypy on those that are no tests, and shellcheck on shell scripts.
+"""Runs flake8 on Python files, mypy on those that are no tests, shellcheck on shell scripts, and ESLint on JavaScript.
 
     tools/dev/lint.py [--root ROOT] [--list]
 
 Every file that git tracks or would add is checked, unless tools/dev/lint_exempt.txt lists it. The language of a
-file follows from its suffix or its #! line. The settings are in .flake8, .mypy.ini and .shellcheckrc.
+file follows from its suffix or its #! line. The settings are in .flake8, .mypy.ini, .shellcheckrc and
+.eslint.config.cjs.
 """
 
 import argparse
@@ -17,6 +18,7 @@ import sys
 EXEMPT_LIST = "tools/dev/lint_exempt.txt"
 # Debian's programs, which tools/setup installs. PATH may lead to those of another Python.
 PROGRAMS = pathlib.Path("/usr/bin")
+NODE_MODULES = pathlib.Path(__file__).resolve().parents[2] / ".deps/npm/node_modules"
 PYTHON_SHEBANG = re.compile(rb"#!.*[/ ]python[\d.]*(\s|$)")
 SHELL_SHEBANG = re.compile(rb"#!.*[/ ](ba|da|k)?sh(\s|$)")
 
@@ -33,7 +35,7 @@ def linters_of(root: pathlib.Path, name: str) -> list[str]:
         return ["flake8"] if is_test(path) else ["flake8", "mypy"]
     if path.suffix in (".sh", ".bash") or SHELL_SHEBANG.match(first_line):
         return ["shellcheck"]
-    return []
+    return ["eslint"] if path.suffix in (".js", ".cjs") else []
 
 
 def project_files(root: pathlib.Path) -> set[str]:
@@ -50,10 +52,13 @@ def exempt_files(root: pathlib.Path) -> set[str]:
 
 def passes(root: pathlib.Path, linter: str, name: str) -> bool:
     """Checks one file. mypy could not check two files with one base name in a single run."""
-    program = PROGRAMS / linter
+    program, options = PROGRAMS / linter, []
+    if linter == "eslint":
+        program, options = NODE_MODULES / ".bin/eslint", ["--config", ".eslint.config.cjs", "--max-warnings", "0"]
     if not program.exists():
-        sys.exit(f"{program} is missing; tools/setup installs it")
-    return subprocess.run([str(program), f"./{name}"], cwd=root, check=False).returncode == 0
+        sys.exit(f"{program} is missing; tools/setup --tests installs it")
+    environment = {**os.environ, "NODE_PATH": str(NODE_MODULES)}
+    return subprocess.run([str(program), *options, f"./{name}"], cwd=root, env=environment, check=False).returncode == 0
 
 
 def main() -> int:

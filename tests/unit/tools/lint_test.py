@@ -105,6 +105,18 @@ class Linters(CheckoutTest):
                                                            "untyped fails mypy",
                                                            "5 checks, 3 failed"])
 
+    def test_scripts_of_the_console_share_their_names_and_write_no_html(self):
+        need_program(self, str(ROOT / ".deps/npm/node_modules/.bin/eslint"))
+        shutil.copy(ROOT / ".eslint.config.cjs", self.root)
+        self.write(".gitignore", ".eslint.config.cjs\n")
+        self.write("grid/admin/console/good.js", "const limit = 1;\nshow();\n")
+        self.write("grid/admin/console/bad.js", "function show() { document.body.innerHTML = limit + limti; }\n")
+        result = self.lint()
+        self.assertIn("'limti' is not defined", result.stdout)
+        self.assertIn("'innerHTML' is restricted", result.stdout)
+        self.assertEqual(result.stdout.splitlines()[-2:], ["grid/admin/console/bad.js fails eslint",
+                                                           "2 checks, 1 failed"])
+
 
 if __name__ == "__main__":
     unittest.main()
