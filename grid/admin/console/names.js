@@ -15,18 +15,16 @@ async function refreshNames() {
   namesDue = Infinity;
   const search = searchText(), began = Date.now();
   const {text, error} = await request(`names.json?search=${encodeURIComponent(search)}`, 10, {headers: pageHeaders()});
+  const found = error ? null : JSON.parse(text);
   // Pause after a slow failure, because the directory may be overloaded.
-  namesDue = error ? Date.now() + Math.min(10000, 3 * (Date.now() - began)) : 0;
+  namesDue = error || found.stale ? Date.now() + Math.min(10000, 3 * (Date.now() - began)) : 0;
   if (search !== searchText()) return refreshNames();
   if (names?.search !== search) {
     names = null;
     opened.clear();
   }
   namesError = error ?? "";
-  if (!error) {
-    names = JSON.parse(text);
-    Object.assign(names, {search, at: Date.now() - names.age_ms});
-  }
+  if (found) names = {...found, search, at: Date.now() - found.age_ms};
   showNames();
 }
 
