@@ -1,7 +1,9 @@
 #include "grid/node/cluster_service.h"
 
 #include <atomic>
+#include <boost/asio/awaitable.hpp>
 #include <boost/asio/detached.hpp>
+#include <boost/asio/use_awaitable.hpp>
 #include <deque>
 #include <mutex>
 #include <optional>
@@ -12,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/internal/topic_filter.h"
+#include "handlers/completion.h"
 #include "handlers/internal/interceptor_chain.h"
 #include "serialization/bytes.h"
 
@@ -21,20 +24,28 @@ namespace {
 // Messages that wait for who hears a topic; then the oldest go.
 constexpr size_t kMostBehind = 1'000;
 constexpr size_t kMostBytesBehind = size_t{16} << 20;
+// For a lossless reader. Beyond it, the listener acknowledges no further message.
+constexpr size_t kMostLosslessBytes = size_t{64} << 20;
+
+size_t MemoryOf(const HeardMessage& message) {
+  return sizeof(message) + message.type.size() + message.body.size() + message.from.size() +
+         message.topic.size();
+}
 
 absl::Status Stops() { return absl::UnavailableError("this node is stopping"); }
 
-// One who hears a topic: a subscriber that takes everything at once, so that no publisher waits, and
-// passes it on as fast as it is read. Any thread.
+// A subscriber that queues publications, and passes them on as fast as they are read. When the queue is
+// full, it drops the oldest ones, or else lets the publishers wait. Any thread.
 class TopicListener final : public std::enable_shared_from_this<TopicListener> {
  public:
   using Out = TypedStream<HeardMessage, NoPayload>;
 
-  TopicListener(Out stream, OutcomeReport report, bool confirms)
+  TopicListener(Out stream, OutcomeReport report, const HearTopic& request)
       : stream_(std::move(stream)),
         report_(std::move(report)),
-        confirms_(confirms),
-        writes_(confirms) {}
+        confirms_(request.confirm),
+        lossless_(request.lossless),
+        writes_(request.confirm) {}
 
   void Begin(ActorSystem& system, const Name& name, std::string_view filter,
              RequestContext& context) {
@@ -61,14 +72,16 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     }
     report_.Send(why);
     stream_.Finish(why);
-    if (subscriber.has_value()) subscriber->Stop(StopMode::kKill, asio::detached);
+    Resume();
+    if (subscriber.has_value()) Unsubscribe(*subscriber);
   }
 
  private:
   class Subscriber final : public Actor {
    public:
     explicit Subscriber(std::shared_ptr<TopicListener> listener) : listener_(std::move(listener)) {
-      OnOther(PlainBehaviour([this](Letter& letter, ActorContext&) { listener_->Hear(letter); }));
+      OnOther(CoroutineBehaviour(
+          [this](Letter& letter, ActorContext&) { return listener_->Hear(letter); }));
     }
     void OnStop(const absl::Status& why) override { listener_->End(why.ok() ? Stops() : why); }
 
@@ -86,7 +99,11 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
         return;
       }
     }
-    started->Stop(StopMode::kKill, asio::detached);
+    Unsubscribe(*started);
+  }
+  // Acknowledges the messages in the mailbox, so that their publications do not fail.
+  static void Unsubscribe(ActorHandle& subscriber) {
+    subscriber.Stop(StopMode::kAfterQueue, asio::detached);
   }
 
   // `writes_` is set from the start, so that publications wait behind the confirmation.
@@ -98,11 +115,11 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
                                 Completion<absl::Status>(known));
   }
 
-  void Hear(Letter& letter) {
+  asio::awaitable<void> Hear(Letter& letter) {
     const Sender& sender = *letter.sender;
     // It was meant for somebody who does something about it.
     if (!sender.publication.has_value()) {
-      return letter.reply.Refuse(
+      co_return letter.reply.Refuse(
           absl::UnimplementedError("this subscriber accepts only published messages"));
     }
     HeardMessage message{
@@ -111,19 +128,42 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
         .from = sender.actor.has_value() ? sender.actor->text() : sender.process.host,
         .number = sender.publication->sequence,
         .topic = std::string(sender.topic())};
-    if (letter.reply) letter.reply.Answer(Buffer());
-    {
-      std::lock_guard lock(mutex_);
-      if (ended_ || !MayReceive(message.topic)) return;
-      bytes_ += message.body.size();
-      waiting_.push_back(std::move(message));
-      while (waiting_.size() > kMostBehind || (bytes_ > kMostBytesBehind && waiting_.size() > 1)) {
-        bytes_ -= waiting_.front().body.size();
-        waiting_.pop_front();
-        ++missed_;
-      }
-    }
+    const bool full = Queue(std::move(message));
     Write();
+    if (full) {
+      (void)co_await Initiate<const asio::use_awaitable_t<>, absl::Status>(
+          asio::use_awaitable, &TopicListener::AwaitRoom, this);
+    }
+    if (letter.reply) letter.reply.Answer(Buffer());
+  }
+
+  // Returns whether the next message must wait for room.
+  bool Queue(HeardMessage message) {
+    std::lock_guard lock(mutex_);
+    if (ended_ || !MayReceive(message.topic)) return false;
+    bytes_ += MemoryOf(message);
+    waiting_.push_back(std::move(message));
+    if (lossless_) return IsFull();
+    while (waiting_.size() > kMostBehind || (bytes_ > kMostBytesBehind && waiting_.size() > 1)) {
+      bytes_ -= MemoryOf(waiting_.front());
+      waiting_.pop_front();
+      ++missed_;
+    }
+    return false;
+  }
+  bool IsFull() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return !ended_ && bytes_ > kMostLosslessBytes;
+  }
+  void AwaitRoom(Completion<absl::Status> completion) {
+    if (asio::cancellation_slot slot = completion.cancellation_slot(); slot.is_connected())
+      slot.assign([this](asio::cancellation_type) { Resume(); });  // the subscriber is killed
+    std::lock_guard lock(mutex_);
+    if (!IsFull()) return completion.Post(absl::OkStatus());
+    room_ = std::move(completion);
+  }
+  void Resume() {
+    std::lock_guard lock(mutex_);
+    if (room_) room_.Post(absl::OkStatus());
   }
 
   // Checks a topic as if the caller subscribed to it. The lock keeps the stream, and so its context, open.
@@ -145,7 +185,8 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     while (!waiting_.empty() && !writes_ && !ended_) {
       HeardMessage next = std::move(waiting_.front());
       waiting_.pop_front();
-      bytes_ -= next.body.size();
+      bytes_ -= MemoryOf(next);
+      if (room_ && !IsFull()) room_.Post(absl::OkStatus());
       next.missed = std::exchange(missed_, 0);
       writes_ = true;
       lock.unlock();
@@ -166,12 +207,13 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
 
   Out stream_;
   const OutcomeReport report_;
-  const bool confirms_;
+  const bool confirms_, lossless_;
   const RequestContext* checked_ = nullptr;  // set for a pattern; valid until `ended_`
   std::mutex mutex_;
   std::optional<ActorHandle> subscriber_ ABSL_GUARDED_BY(mutex_);
   std::deque<HeardMessage> waiting_ ABSL_GUARDED_BY(mutex_);
-  size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // of their bodies
+  size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;               // their memory
+  Completion<absl::Status> room_ ABSL_GUARDED_BY(mutex_);  // set while the subscriber waits
   uint64_t missed_ ABSL_GUARDED_BY(mutex_) = 0;
   bool writes_ ABSL_GUARDED_BY(mutex_);
   bool in_loop_ ABSL_GUARDED_BY(mutex_) = false;
@@ -224,7 +266,7 @@ absl::Status ServeCluster(Registrar& registrar, std::weak_ptr<ClusterMembership>
         if (!name.ok()) return stream.Finish(name.status());
         const auto report = InterceptInHandler(context, CallAction::kSubscribe, topic.path);
         if (!report.ok()) return stream.Finish(report.status());
-        std::make_shared<TopicListener>(std::move(stream), *report, topic.confirm)
+        std::make_shared<TopicListener>(std::move(stream), *report, topic)
             ->Begin(*system, *name, topic.path, context);
       }));
   return status;

@@ -46,7 +46,9 @@ struct ClusterReport {
 struct HearTopic {
   std::string path = {};
   bool confirm = false;  // an empty first message says that the publishers know of the listener
-  MSGPACK_DEFINE_MAP(path, confirm);
+  // A slow reader delays the publishers, and misses nothing. Release 0.11.0 ignores this field.
+  bool lossless = false;
+  MSGPACK_DEFINE_MAP(path, confirm, lossless);
 };
 struct HeardMessage {
   std::string type = {};
