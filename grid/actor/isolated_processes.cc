@@ -170,6 +170,7 @@ class IsolatedActor final : public Actor {
     if (letter.sender->actor.has_value()) frame.actor = letter.sender->actor->text();
     frame.published = WirePublication(letter.sender->publication);
     frame.topic = letter.sender->topic();
+    frame.acknowledge = static_cast<uint8_t>(letter.acknowledge);
     SetMeta(letter.sender->meta.get(), frame);
     const uint64_t id = ++last_id_;
     // The sender may keep it for longer than the process is there, which goes on its own thread.

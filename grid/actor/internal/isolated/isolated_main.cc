@@ -35,14 +35,16 @@ namespace internal {
 // A letter that the host has sent, until it has its answer. Any thread.
 class OpenLetter final : public Cancellation {
  public:
-  explicit OpenLetter(uint64_t id) : id_(id) {}
+  OpenLetter(uint64_t id, Acknowledgement acknowledge) : id_(id), acknowledge_(acknowledge) {}
 
   uint64_t id() const { return id_; }  // as the host has numbered it
+  Acknowledgement acknowledge() const { return acknowledge_; }
   bool answered() const { return answered_.load(std::memory_order_acquire); }
   void SetAnswered() { answered_.store(true, std::memory_order_release); }
 
  private:
   const uint64_t id_;
+  const Acknowledgement acknowledge_;
   std::atomic<bool> answered_{false};
 };
 
@@ -72,6 +74,8 @@ class IsolatedGuest final : public Actor {
   asio::awaitable<void> Handle(Letter& letter, ActorContext& context) {
     // The handler may take the letter with it.
     const auto open = std::static_pointer_cast<OpenLetter>(letter.cancellation);
+    // Restore the level only now, because the mailbox would have acknowledged the letter again.
+    letter.acknowledge = open->acknowledge();
     if (running_++ == 0) actor_->replaced_.clear();
     const absl::Cleanup ended = [this] { --running_; };
     const Behaviour* const behaviour = actor_->Find(letter.type());
@@ -242,7 +246,8 @@ class IsolatedMain {
   }
 
   void Put(IsolatedFrame frame, Buffer payload) {
-    auto letter = std::make_shared<OpenLetter>(frame.id);
+    auto letter =
+        std::make_shared<OpenLetter>(frame.id, static_cast<Acknowledgement>(frame.acknowledge));
     open_[frame.id] = letter;
     auto sender = std::make_shared<Sender>(
         Sender{.process = CallerOf(frame),

@@ -74,12 +74,13 @@ struct IsolatedFrame {
   std::string traceparent = {}, tracestate = {}, metadata = {};  // Sender::meta
   uint8_t mode = 0;                                              // a StopMode
   bool hook_failed = false;                                      // of kStopped
-  bool of_node = false;    // of kStart: the host has node_settings
-  std::string topic = {};  // Sender::topic
+  bool of_node = false;     // of kStart: the host has node_settings
+  std::string topic = {};   // Sender::topic
+  uint8_t acknowledge = 0;  // Letter::acknowledge
   MSGPACK_DEFINE_MAP(what, id, start, settings, epoch, time, max_frame_bytes, type_bytes, nil, host,
                      instance, address, tls_subject, actor, client, published, mode, traceparent,
                      tracestate, metadata, source, role, subject, alternative_names, node_settings,
-                     hook_failed, of_node, excess_us, topic);
+                     hook_failed, of_node, excess_us, topic, acknowledge);
 };
 
 // An outcome as a payload, with all that its status carries, and back.

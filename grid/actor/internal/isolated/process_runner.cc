@@ -14,7 +14,9 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -173,20 +175,18 @@ absl::Status IsolatedProcess::Spawn(int& fd) {
   posix_spawnattr_setsigmask(&attributes, &none);
   posix_spawnattr_setsigdefault(&attributes, &all);
   posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-  std::string program = runner_->options().program;
-  std::string flag = kIsolatedFlag;
-  std::string parent = std::to_string(getpid());
+  // A plugin that is no library is a script, and its path is that of the interpreter.
+  const bool is_script = plugin_ != nullptr && plugin_->library == nullptr;
+  const std::string& program = is_script ? plugin_->path : runner_->options().program;
+  std::vector<std::string> words = {program};
+  if (is_script) words.push_back(absl::StrCat("/proc/self/fd/", kIsolatedPluginFd));
   // The name is for IsolatedActorName, and for whoever looks at the list of processes.
-  std::string name = name_;
-  std::string plugin = plugin_ != nullptr ? plugin_->path : "";
-  char* const argv[] = {program.data(),
-                        flag.data(),
-                        parent.data(),
-                        name.data(),
-                        plugin_ != nullptr ? plugin.data() : nullptr,
-                        nullptr};
+  words.insert(words.end(), {kIsolatedFlag, std::to_string(getpid()), name_});
+  if (plugin_ != nullptr && !is_script) words.push_back(plugin_->path);
+  std::vector<char*> argv(words.size() + 1, nullptr);
+  std::transform(words.begin(), words.end(), argv.begin(), [](auto& word) { return word.data(); });
   pid_t pid = 0;
-  const int error = posix_spawn(&pid, program.c_str(), &actions, &attributes, argv, environ);
+  const int error = posix_spawn(&pid, program.c_str(), &actions, &attributes, argv.data(), environ);
   posix_spawn_file_actions_destroy(&actions);
   posix_spawnattr_destroy(&attributes);
   close(pair[1]);
