@@ -62,7 +62,20 @@ int RunCheck(const std::shared_ptr<const admin::SettingsSource>& source) {
 
 }  // namespace
 
+Settings admin::SettingsOf(const std::shared_ptr<const SettingsSource>& source,
+                           std::shared_ptr<LogSink> sink) {
+  Settings settings{.node = source->first.node, .admin = source->first.admin, .source = source};
+  ManagerOptions& manager = settings.node.manager;
+  const auto log = std::make_shared<LeveledLog>(std::move(sink), source->first.log_level);
+  manager.log = settings.admin.log = log;
+  if (manager.audit_log == nullptr) manager.audit_log = std::make_shared<UnfilteredLog>(log);
+  for (const std::string& warning : source->first.warnings) log->Log(LogLevel::kWarning, warning);
+  for (const std::string& slip : source->first.likely_slips) log->Log(LogLevel::kWarning, slip);
+  return settings;
+}
+
 Settings ReadSettings(int argc, char** argv, ProgramOptions program) {
+  program.defaults.start_timeout = {};  // as in Serve(Node&): the other members may come later
   std::vector<std::string> arguments(argv, argv + argc);
   if (arguments.empty()) arguments.emplace_back("server");
   if (program.name.empty()) program.name = std::filesystem::path(arguments.front()).filename();
@@ -72,18 +85,11 @@ Settings ReadSettings(int argc, char** argv, ProgramOptions program) {
   if (!parsed.go()) return {.exit_status = parsed.status(), .source = source};
   if (source->first.check) return {.exit_status = RunCheck(source), .source = source};
 
-  Settings settings{.node = source->first.node, .admin = source->first.admin, .source = source};
-  ManagerOptions& manager = settings.node.manager;
-  const auto log = std::make_shared<LeveledLog>(
-      std::make_shared<FlagNamingLog>(manager.log != nullptr
-                                          ? internal::GuardedLog(manager.log)
-                                          : SpdlogLog(source->program.name, LogLevel::kDebug)),
-      source->first.log_level);
-  manager.log = settings.admin.log = log;
-  if (manager.audit_log == nullptr) manager.audit_log = std::make_shared<UnfilteredLog>(log);
-  for (const std::string& warning : source->first.warnings) log->Log(LogLevel::kWarning, warning);
-  for (const std::string& slip : source->first.likely_slips) log->Log(LogLevel::kWarning, slip);
-  return settings;
+  const std::shared_ptr<LogSink>& log = source->first.node.manager.log;
+  return admin::SettingsOf(source,
+                           std::make_shared<FlagNamingLog>(
+                               log != nullptr ? internal::GuardedLog(log)
+                                              : SpdlogLog(source->program.name, LogLevel::kDebug)));
 }
 
 int Settings::Finish(const absl::Status& status) const {

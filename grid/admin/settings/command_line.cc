@@ -208,6 +208,7 @@ std::string WithoutLeadingZeros(std::string text) {
 }
 
 void PrintError(std::string_view program, std::string_view message) {
+  if (program.empty()) return;
   std::string line = std::string(program).append(": ").append(message);
   absl::StripTrailingAsciiWhitespace(&line);
   line = internal::Escaped(line) + '\n';

@@ -39,7 +39,8 @@ ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv);
 // For an integer that CLI11 converts, which would take a leading zero for octal. 0x10 stays.
 std::string WithoutLeadingZeros(std::string text);
 
-// Prints "PROGRAM: MESSAGE" as one line on standard error, whatever the message holds.
+// Prints "PROGRAM: MESSAGE" as one line on standard error, whatever the message holds. An empty
+// `program` is a library, which prints nothing.
 void PrintError(std::string_view program, std::string_view message);
 
 }  // namespace grid::admin

@@ -3,6 +3,7 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cstdlib>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -131,10 +132,28 @@ void AddAdminFlags(CLI::App& app, ParsedFlags* flags) {
 
 }  // namespace
 
+std::map<std::string, FlagType> AdminAndLimitFlags() {
+  ParsedFlags unused;
+  CLI::App app;
+  app.set_help_flag();
+  AddAdminFlags(app, &unused);
+  AddLimitFlags(app, {}, &unused.node);
+  std::map<std::string, FlagType> types;
+  for (const CLI::Option* option : app.get_options()) {
+    const std::string written = option->get_type_name();
+    const std::string type = written.substr(0, written.find(':'));
+    FlagType& found = types[option->get_name()];
+    found = option->get_items_expected_max() > 1 ? FlagType::kTexts : FlagType::kText;
+    if (type == "N" || type == "UINT") found = FlagType::kCount;
+    if (type == "SIZE") found = FlagType::kSize;
+    if (type == "D") found = FlagType::kDuration;
+  }
+  return types;
+}
+
 ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* flags) {
   const ProgramOptions& program = source.program;
   flags->node = program.defaults;
-  flags->node.start_timeout = {};  // as in Serve(Node&): the other members may come later
   CLI::App app(program.description, program.name);
   using enum NodeOption::Subject;
   for (const NodeOption::Subject subject : {kConnections, kMember, kNames}) {
@@ -182,6 +201,7 @@ ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* 
       config != nullptr && config->count() > 0 && flags->config.empty())
     return ParseResult::Refuse(program.name,
                                std::string("--config: ") + internal::kEmptyProtection);
+  if (source.overrides != nullptr) source.overrides(flags->node);
   if (const absl::Status status = NameFlags(internal::Tidy(&flags->node)); !status.ok()) {
     return ParseResult::Refuse(program.name, std::string(status.message()));
   }

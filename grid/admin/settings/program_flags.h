@@ -2,7 +2,9 @@
 #ifndef GRID_GRID_ADMIN_SETTINGS_PROGRAM_FLAGS_H_
 #define GRID_GRID_ADMIN_SETTINGS_PROGRAM_FLAGS_H_
 
+#include <functional>
 #include <map>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -37,12 +39,22 @@ struct SettingsSource {
   ProgramOptions program;
   std::vector<std::string> arguments;  // with the program's path
   ParsedFlags first = {};              // of the start
+  // For a language binding, which gets options as values: sets those, in place of a command line.
+  std::function<void(NodeOptions&)> overrides = nullptr;
 };
 
 enum class OwnFlags { kWrite, kCheckOnly };  // what becomes of ProgramOptions::flags
 
 // If the result says to exit, standard error has the reason.
 ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* flags);
+
+// The type of each flag for the admin port, the log and the limits, which NodeOptionTable lacks.
+enum class FlagType { kText, kTexts, kCount, kSize, kDuration };
+std::map<std::string, FlagType> AdminAndLimitFlags();
+
+// The settings of `source->first`, whose log writes to `sink`. Logs the warnings of the parsing.
+Settings SettingsOf(const std::shared_ptr<const SettingsSource>& source,
+                    std::shared_ptr<LogSink> sink);
 
 }  // namespace grid::admin
 
