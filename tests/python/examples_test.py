@@ -1,4 +1,5 @@
 """The examples of the manual, of the README and of tools/, and the types that users see."""
+import pathlib
 import re
 import subprocess
 import sys
@@ -28,6 +29,24 @@ def test_the_examples_of_a_page(page):
         with script(blocks(page, "client", address)) as client:
             status, output = client.result()
             assert status == 0, output
+
+
+def test_the_pipeline_of_the_manual(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    address = free_address()
+    plugin, member, feeder = (blocks("grid/docs/python-actors.md", fence, address)
+                              for fence in ("plugin", "member", "feeder"))
+    assert (plugin + member + feeder).count("\n") < 50
+    (tmp_path / "code/shop").mkdir(parents=True)
+    (tmp_path / "code/shop/totals.py").write_text(plugin)
+    monkeypatch.chdir(tmp_path)
+    for totals in ["3", "5", "7"], ["10", "10", "14"]:
+        with script(member) as server:
+            assert has_members(address, "", 1)
+            with script(feeder) as client:
+                status, output = client.result()
+                assert (status, [line for line in output.splitlines() if line.isdigit()]) == (0, totals), output
+            server.terminate()
+            assert server.wait(LIMIT) == 0
 
 
 def test_ping_and_pong():

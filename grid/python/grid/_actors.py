@@ -1,20 +1,28 @@
 """Actors that are written in Python."""
 
+import contextlib
+import contextvars
 import functools
 import inspect
+import queue
+import threading
+import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from . import _native
+from . import _native, _state
 from ._errors import Unimplemented
-from ._operations import Handle
+from ._operations import Handle, block
 from ._values import Handler, Signature, message_type
-from ._workers import Context, Job, workers
+from ._workers import Context, Job, Subject, workers
 
 if TYPE_CHECKING:
     from ._node import Node
 
 Function = TypeVar("Function", bound=Callable[..., Any])
+# Actors with a thread of their own, unless `threads` is given.
+_THREADS_OF_A_KIND = 256
+_THREADS_OF_ALL_KINDS = 4096
 
 
 class Actor:
@@ -28,6 +36,7 @@ class Actor:
     name: str
     parameters: dict[str, str]
     _grid_job: Handle = None  # the latest one
+    _grid_state: Handle = None
     _grid_timers: tuple[Callable[[], object], ...] = ()
 
     def on_start(self) -> Any:
@@ -50,6 +59,23 @@ class Actor:
     def stop(self) -> None:
         """Ends the actor."""
         _native.order(self._grid_job, 0, None, None)
+
+    def load(self, default: Any = None) -> Any:
+        """Returns the saved state, or else `default`. Call it in on_start: former holders then can't save any more."""
+        return block(_state.load(self._grid_state, default))
+
+    def save(self, value: object) -> None:
+        """Stores a value of MessagePack. Raises FailedPrecondition if a later holder of the name has loaded."""
+        block(_state.save(self._grid_state, value))
+
+    def erase(self) -> None:
+        """Deletes the saved state."""
+        block(_state.erase(self._grid_state))
+
+    @functools.cached_property  # unlike a property, it lets a subclass assign its own attribute
+    def aio(self) -> _state.AsyncState:
+        """`load`, `save` and `erase` as coroutines."""
+        return _state.AsyncState(self._grid_state)
 
 
 def on(message: Handler[Any, Any] | str) -> Callable[[Function], Function]:
@@ -81,49 +107,108 @@ def _handlers_of(classes: tuple[type, ...]) -> dict[str, tuple[str, Signature]]:
             for message, signature in _messages_of(member).items()}
 
 
-class HostedKind:
-    """Registers a kind with the native node, and receives the jobs of its actors."""
+class OwnThread:
+    """Runs the plain methods of one actor. The thread ends when this object is dropped."""
 
-    def __init__(self, node: "Node", native: Handle, path: str, make: Callable[[], Actor], when: str | int) -> None:
+    all: weakref.WeakSet["OwnThread"] = weakref.WeakSet()
+
+    def __init__(self) -> None:
+        self.jobs: queue.SimpleQueue[Callable[[], object] | None] = queue.SimpleQueue()
+        threading.Thread(target=self._work, args=[self.jobs], name="grid-actor", daemon=True).start()
+        weakref.finalize(self, self.jobs.put, None).atexit = False  # stop hooks need the thread at exit
+        self.all.add(self)
+
+    @staticmethod
+    def _work(jobs: queue.SimpleQueue[Callable[[], object] | None]) -> None:
+        while (job := jobs.get()) is not None:
+            job()
+            del job
+
+
+class Cell:
+    """A local actor, from the job of its start until its end."""
+
+    actor: Actor
+
+    def __init__(self, subject: Subject) -> None:
+        self.subject = subject
+
+    def release(self) -> None:
+        if (actor := vars(self).pop("actor", None)) is not None:
+            actor._grid_timers = ()  # their functions usually refer to the actor
+
+
+class HostedKind:
+    """Makes the native kind, and receives the jobs of its actors."""
+
+    def __init__(self, node: "Node", path: str, make: Callable[[], Actor], when: str | int = "on-call",
+                 idle: float | None = None, revive: bool = False, mailbox: int | None = None,
+                 placement: str | None = None, threads: int | None = None) -> None:
         if not callable(make) or (inspect.isclass(make) and not issubclass(make, Actor)):
             raise TypeError(f"make: expected a subclass of grid.Actor, or a function that returns one, not {make!r}")
         if not isinstance(when, int) and when not in ("on-call", "explicit"):
             raise ValueError(f"activation: expected 'on-call', 'explicit' or a count, not {when!r}")
-        self._node, self._make, self._workers = node, make, workers()
-        self._actors: dict[int, Actor] = {}
+        if threads is not None and (type(threads) is not int or threads < 0):
+            raise (ValueError if type(threads) is int else TypeError)(f"threads: expected a count, not {threads!r}")
+        self.path, self._node, self._make, self._max_threads, self._workers = path, node, make, threads, workers()
+        self._member = node.name
+        self._cells: dict[int, Cell] = {}
+        self._threads: dict[int, OwnThread] = {}
         count = None if isinstance(when, str) else when
-        _native.host(self._workers.address_of(self), native, path, when == "on-call", count)
+        self.native, self.isolated = _native.new_kind(self._workers.address_of(self), node._current().node, path,
+                                                      when == "on-call", count, idle, revive, mailbox, placement)
 
-    def on_start(self, context: Context, number: int, start: tuple[str, list[tuple[str, str]]]) -> None:
+    def on_start(self, context: Context, number: int, start: tuple[tuple[str, list[tuple[str, str]]], Handle]) -> None:
+        (name, parameters), state = start
+        cell = self._cells[number] = Cell(Subject(self._member, name, contextvars.Context()))
+        if self._has_thread_left():
+            with contextlib.suppress(RuntimeError):  # the actor then uses the pool
+                self._threads[number] = OwnThread()
+
         def run() -> Any:
             actor = self._make()
             if not isinstance(actor, Actor):
                 raise TypeError(f"make: expected a grid.Actor as its result, not {type(actor).__name__}")
-            actor.node, actor.name, actor.parameters = self._node, start[0], dict(start[1])
-            actor._grid_job, self._actors[number] = context._job, actor
+            actor.node, actor.name, actor.parameters = self._node, name, dict(parameters)
+            actor._grid_job, actor._grid_state, cell.actor = context._job, state, actor
             return actor.on_start()
 
-        self._workers.submit(Job(context, f"the start of {start[0]}", run, None, self._node._loop))
+        self._run(number, Job(context, f"the start of {name}", run, None, self._node._loop, cell.subject), False)
 
-    def on_message(self, context: Context, number: int, letter: tuple[str, bytes]) -> None:
-        actor, (message, body) = self._actors[number], letter
+    def on_message(self, context: Context, number: int, letter: tuple[tuple[str, str], bytes]) -> None:
+        actor, ((message, topic), body) = self._cells[number].actor, letter
         name, signature = _handlers_of(type(actor).__mro__).get(message, ("", None))
         if signature is None:
             raise Unimplemented(f"{actor.name} has no handler for the message {message!r}")
         run = functools.partial(getattr(actor, name), signature.request.decode(body))
-        self._submit(context, actor, f"the message {message!r}", run, signature.response.encode_for_actor)
+        self._submit(context, number, f"the message {message!r}", run, signature.response.encode_for_actor, topic)
 
     def on_timer(self, context: Context, number: int, timer: int) -> None:
-        self._submit(context, self._actors[number], "a timer", self._actors[number]._grid_timers[timer])
+        self._submit(context, number, "a timer", self._cells[number].actor._grid_timers[timer])
 
     def on_stop(self, context: Context, number: int, _: object) -> None:
-        self._submit(context, self._actors[number], "on_stop", self._actors[number].on_stop)
+        self._submit(context, number, "on_stop", self._cells[number].actor.on_stop)
 
     def on_end(self, number: int) -> None:
-        self._actors.pop(number, None)
+        if (cell := self._cells.pop(number, None)) is not None:
+            # Drop the actor on its own thread, where its finalizers can close what it has opened there.
+            thread = self._threads.pop(number, None)
+            cell.release() if thread is None else thread.jobs.put(cell.release)
 
-    def _submit(self, context: Context, actor: Actor, event: str, function: Callable[[], Any],
-                encode: Callable[[Any], Any] | None = None) -> None:
-        actor._grid_job = context._job
-        job = Job(context, f"{event} of {actor.name}", function, encode, self._node._loop)
-        self._workers.submit(job, inspect.iscoroutinefunction(function))
+    def _has_thread_left(self) -> bool:
+        if self._max_threads is not None:
+            return len(self._threads) < self._max_threads
+        return len(self._threads) < _THREADS_OF_A_KIND and len(OwnThread.all) < _THREADS_OF_ALL_KINDS
+
+    def _submit(self, context: Context, number: int, event: str, function: Callable[[], Any],
+                encode: Callable[[Any], Any] | None = None, topic: str = "") -> None:
+        cell = self._cells[number]
+        cell.actor._grid_job = context._job
+        subject = cell.subject._replace(topic=topic) if topic else cell.subject
+        job = Job(context, f"{event} of {subject.name}", function, encode, self._node._loop, subject)
+        self._run(number, job, inspect.iscoroutinefunction(function))
+
+    def _run(self, number: int, job: Job, is_async: bool) -> None:
+        if not is_async and (thread := self._threads.get(number)) is not None:
+            return thread.jobs.put(job.run)
+        self._workers.submit(job, is_async)

@@ -6,27 +6,35 @@ import functools
 import math
 import os
 import signal
+import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal, NamedTuple
 
-from . import _native
+import msgpack  # type: ignore
+
+from . import _isolated, _native
 from ._actors import Actor, Function, HostedKind
-from ._endpoint import Backend, Endpoint, plain, when_connected
-from ._errors import FailedPrecondition, InvalidArgument, NotFound
+from ._endpoint import Backend, Endpoint, logger, plain, when_connected
+from ._errors import Error, FailedPrecondition, InvalidArgument, NotFound
 from ._handlers import ServedHandler
 from ._operations import Handle, Operation, Until, awaited, block, blocking, wait
+from ._plugins import Additions, Plugins
 from ._recipients import Recipients
 from ._streams import AsyncStream, Opened, Stream
-from ._values import ANY, Handler, message_type
-from ._workers import workers
+from ._values import ANY, Form, Handler, message_type
+from ._workers import unless_deadlocked, workers
 
+_STOP_SIGNALS = signal.SIGINT, signal.SIGTERM
 _SUBSCRIBE = 245
 _CONFIRMATION_SECONDS = 2.0  # a member of release 0.10.0 or earlier never confirms
 
 
 class Message(NamedTuple):
-    """A publication. `value` is bytes if it is no MessagePack. `missed` counts those that were dropped before it."""
+    """A publication. `missed` counts those that were dropped before it.
+
+    Without a definition of its type, `value` is decoded if it is MessagePack, and otherwise bytes.
+    """
 
     topic: str
     type: str
@@ -34,28 +42,50 @@ class Message(NamedTuple):
     missed: int
 
 
-def _take_publications(stream: Handle) -> list[dict[str, Any]]:
-    """Leaves out the confirmation, which has no type."""
-    return [fields for fields in map(ANY.decode, _native.take_messages(stream)) if fields["type"]]
+def _take_publications(stream: Handle) -> list[dict[bytes, Any]]:
+    """Leaves out the confirmation, which has no type. A body is packed as text, so unpack all texts as bytes."""
+    unpacked = (msgpack.unpackb(message, raw=True) for message in _native.take_messages(stream))
+    return [fields for fields in unpacked if fields[b"type"]]
 
 
-def _message_of(fields: dict[str, Any]) -> Message:
-    value = fields["body"].encode(errors="surrogateescape")
-    with contextlib.suppress(InvalidArgument):
-        value = ANY.decode(value)
-    return Message(fields.get("topic", ""), fields["type"], value, fields["missed"])
+def _message_of(forms: dict[str, Form], fields: dict[bytes, Any]) -> Message:
+    name, value = fields[b"type"].decode(errors="surrogateescape"), fields[b"body"]
+    try:
+        value = forms.get(name, ANY).decode(value)
+    except InvalidArgument:
+        if name in forms:
+            raise
+    return Message(fields.get(b"topic", b"").decode(), name, value, fields[b"missed"])
 
 
 class Node(Endpoint):
-    """With the option `local` a member of a cluster, and otherwise a client of it. It starts at its first use.
+    """With the option `local` or `config` a member of a cluster, and otherwise a client of it.
 
-    The options are as for Client. Any thread may use a node.
+    It starts at its first use. The options are as for Client, and those of gridnode. Any thread may use a node.
     """
 
     _program_loop: asyncio.AbstractEventLoop | None = None
+    _additions: Additions | None = None  # while the `register` of a plugin runs
+    _reloads = False  # at SIGHUP
 
     def __init__(self, **options: Any) -> None:
+        if options.get("config") is not None and options.get("client") is None:
+            options["client"] = False
         self.__setstate__(options)
+        self._own_kinds: set[str] = set()  # not those of plugins
+        if not self._is_member:
+            return
+        if _isolated.importing:
+            raise FailedPrecondition("an isolated actor's process has imported code that makes a member; "
+                                     "guard it with `if __name__ == '__main__':`", "not-sent")
+        native = self._current().node
+        folder = _native.plugins_folder(native)
+        self._reloads = bool(folder or options.get("config"))
+        if folder:
+            self._receivers.append(plugins := Plugins(self, folder))
+            _native.serve_reloads(workers().address_of(plugins), native)
+            for line in plugins.load():
+                logger.info("%s", line)
 
     @property
     def name(self) -> str:
@@ -79,7 +109,8 @@ class Node(Endpoint):
     def start_actor(self, name: str, parameters: Mapping[str, str] | None = None, *,
                     placement: str | None = None) -> Operation[str]:
         """Starts an actor unless it runs, and returns its member. `placement` replaces that of its kind."""
-        return str((yield _native.start_actor, (yield from self._start()).node, name, plain(parameters), placement))
+        step = _native.start_actor, (yield from self._start()).node, name, plain(parameters), placement
+        return str((yield from unless_deadlocked(step, self.name, name)))
 
     @blocking
     def stop_actor(self, name: str) -> Operation[None]:
@@ -87,7 +118,7 @@ class Node(Endpoint):
         node = (yield from self._start()).node
         if (member := dict((yield _native.names, node, name)).get(name)) is None:
             raise NotFound(f"the actor {name} does not run", "not-sent")
-        yield _native.stop_actor, node, name, member
+        yield from unless_deadlocked((_native.stop_actor, node, name, member), self.name, name)
 
     @blocking
     def names(self, path: str = "") -> Operation[dict[str, str]]:
@@ -98,11 +129,16 @@ class Node(Endpoint):
     def publish(self, topic: str, message: Handler[Any, Any] | str, value: object = None) -> Operation[None]:
         """Sends a message to the subscribers of a topic, and waits until they have acknowledged it."""
         name, signature = message_type(message)
-        yield _native.publish, (yield from self._start()).node, topic, name, signature.request.encode(value)
+        backend = yield from self._start()
+        step = _native.publish, backend.node, topic, name, signature.request.encode(value)
+        yield from unless_deadlocked(step, backend.name, topic)
 
-    def subscribe(self, topic: str) -> Stream[Message]:
-        """Returns the publications of a topic or a pattern from now on. A slow reader misses some."""
-        return Stream(functools.partial(self._subscribe, topic))
+    def subscribe(self, topic: str, *definitions: Handler[Any, Any], lossy: bool = False) -> Stream[Message]:
+        """Returns the publications of a topic or a pattern from now on. `definitions` decode those of their names.
+
+        Publishers wait for a reader that is 64 MiB behind. With `lossy`, the reader misses messages instead.
+        """
+        return Stream(functools.partial(self._subscribe, topic, definitions, lossy))
 
     def handle(self, handler: Handler[Any, Any]) -> Callable[[Function], Function]:
         """Decorates a function of the request. A generator serves a stream; with `input` it also gets a Stream."""
@@ -110,26 +146,57 @@ class Node(Endpoint):
             raise TypeError(f"handler: expected a grid.Handler, not {type(handler).__name__}")
 
         def register(function: Function) -> Function:
-            self._receivers.append(ServedHandler(self, self._member("handle").node, handler, function))
+            if self._additions is not None:
+                self._additions.handlers.append((handler, function))
+            else:
+                self._receivers.append(ServedHandler(self, self._member("handle").node, handler, function))
             return function
 
         return register
 
     def host(self, path: str, make: Callable[[], Actor], *,
-             activation: Literal["on-call", "explicit"] | int = "on-call") -> None:
-        """Hosts the actors below `path`, before the start. An int as `activation` keeps that many running."""
-        backend = self._member("host")
-        if backend.start_begun:
+             activation: Literal["on-call", "explicit"] | int = "on-call", idle: float | None = None,
+             revive: bool = False, mailbox: int | None = None, placement: str | None = None,
+             threads: int | None = None) -> None:
+        """Hosts the actors below `path`, before the start. An int as `activation` keeps that many running.
+
+        An actor stops after `idle` seconds without a message; with 0 never. With `revive`, it returns by itself after
+        its member has failed. `mailbox` is the number of messages that may wait, and `placement` the text of a
+        Placement. The first `threads` actors, by default 256, have a thread each.
+        """
+        backend, plugin = self._member("host"), self._additions
+        if backend.start_begun and plugin is None:
             raise FailedPrecondition("host must be called before the node starts", "not-sent")
-        self._receivers.append(HostedKind(self, backend.node, path, make, activation))
+        kind = HostedKind(self, path, make, activation, idle, revive, mailbox, placement, threads)
+        if kind.isolated:
+            options = {name: text for name, text in _native.client_options(backend.node) if text}
+            options["insecure"] = True  # the member may have a CA, and yet dial http names
+            _native.isolate(kind.native, sys.executable, _isolated.script(path, make, plugin and plugin.code, options))
+        if plugin is not None:
+            return plugin.kinds.append(kind)
+        self._own_kinds.add(path)
+        self._host([kind], 0)
+
+    @blocking
+    def reload(self) -> Operation[list[str]]:
+        """Reads the configuration and the plugins again, and returns what has changed. Raises if a file is unusable."""
+        self._member("reload")
+        return list((yield _native.reload, (yield from self._start()).node))
 
     def serve(self) -> None:
-        """Starts the node, and closes it at SIGINT or SIGTERM. For the main thread."""
-        former = {stop: signal.signal(stop, signal.default_int_handler) for stop in (signal.SIGINT, signal.SIGTERM)}
+        """Starts the node, and closes it at SIGINT or SIGTERM. For the main thread.
 
-        def restore() -> None:
-            while former:
-                number, handler = former.popitem()
+        SIGHUP reloads a node that has `config` or `plugins`.
+        """
+        hangups: list[int] = []
+        handlers: dict[int, Any] = dict.fromkeys(_STOP_SIGNALS, signal.default_int_handler)
+        if self._reloads:
+            handlers[signal.SIGHUP] = lambda number, _: hangups.append(number)
+        former = {number: signal.signal(number, handler) for number, handler in handlers.items()}
+
+        def restore(numbers: Iterable[int] = handlers) -> None:
+            for number in former.keys() & numbers:
+                handler = former.pop(number)
                 signal.signal(number, signal.SIG_DFL if handler is None else handler)
 
         os.register_at_fork(after_in_child=restore)  # so that terminate() still ends a pool's worker
@@ -138,9 +205,16 @@ class Node(Endpoint):
                 block(self._start())
                 while self._backend is not None:
                     time.sleep(0.1)
+                    if hangups:
+                        hangups.clear()
+                        with contextlib.suppress(Error):  # the library has logged it
+                            self.reload()
         finally:
-            restore()
-            self.close()
+            restore(_STOP_SIGNALS)  # SIGHUP must not end the process during the stop
+            try:
+                self.close()
+            finally:
+                restore()
 
     def __enter__(self) -> "Node":
         block(self._start())
@@ -161,15 +235,23 @@ class Node(Endpoint):
             raise FailedPrecondition(f"{method} needs a member: pass the option local", "not-sent")
         return self._current()
 
-    def _subscribe(self, topic: str) -> Operation[Opened]:
+    def _host(self, kinds: list[HostedKind], version: int) -> None:
+        backend = self._current()
+        self._receivers += kinds
+        _native.host(backend.node, [kind.native for kind in kinds], version, backend.start_begun)
+
+    def _subscribe(self, topic: str, definitions: tuple[Handler[Any, Any], ...], lossy: bool) -> Operation[Opened]:
+        if not all(isinstance(definition, Handler) and definition.name for definition in definitions):
+            raise TypeError("subscribe: expected grid.Handler objects with names after the topic")
+        forms = {name: signature.request for name, signature in map(message_type, definitions)}
         if not isinstance(topic, str):
             raise TypeError(f"topic: expected a str, not {type(topic).__name__}")
         backend = yield from self._start()
         member = backend.destination(backend.name if self._is_member else "")
-        body = ANY.encode({"path": topic, "confirm": True})
+        body = ANY.encode({"path": topic, "confirm": True, "lossless": not lossy})
         native = yield from when_connected((_native.open_stream, member, _SUBSCRIBE, body, False, math.inf, None))
         yield Until(time.monotonic() + _CONFIRMATION_SECONDS, (_native.await_messages, native))
-        return Opened(native, _message_of, None, self, _take_publications)
+        return Opened(native, functools.partial(_message_of, forms), None, self, _take_publications)
 
 
 class AsyncNode:
@@ -182,8 +264,9 @@ class AsyncNode:
     stop_actor = awaited(Node.stop_actor)
     names = awaited(Node.names)
     publish = awaited(Node.publish)
+    reload = awaited(Node.reload)
     close = awaited(Node.close)
 
-    def subscribe(self, topic: str) -> AsyncStream[Message]:
+    def subscribe(self, topic: str, *definitions: Handler[Any, Any], lossy: bool = False) -> AsyncStream[Message]:
         """As Node.subscribe. The subscription begins at `async with`, or at the first read."""
-        return AsyncStream(functools.partial(self._blocking._subscribe, topic))
+        return AsyncStream(functools.partial(self._blocking._subscribe, topic, definitions, lossy))

@@ -6,7 +6,6 @@
 #include <atomic>
 
 #include "grid/base/log.h"
-#include "grid/node/manager_options.h"
 #include "grid/version.h"
 
 namespace grid::python {
@@ -16,11 +15,6 @@ using PortHandle = std::shared_ptr<Port>;
 
 constexpr size_t kMaxWaitingLogLines = 1'000;
 constexpr int kExitWaitMs = 1'000;
-// NodeOptionTable lacks these.
-constexpr std::pair<std::string_view, NodeOption::Field> kFurtherOptions[] = {
-    {"start_timeout", &NodeOptions::start_timeout},   {"lease", &NodeOptions::lease},
-    {"actor_threads", &NodeOptions::actor_threads},   {"max_watches", &NodeOptions::max_watches},
-    {"max_operations", &NodeOptions::max_operations}, {"max_sessions", &NodeOptions::max_sessions}};
 
 std::atomic<int> nodes_in_destruction{0};
 
@@ -47,7 +41,6 @@ std::vector<Event> TakeEvents(const PortHandle& port, Period limit) {
 struct PortLog final : LogSink {
   explicit PortLog(PortHandle to) : port(std::move(to)) {}
   void Log(LogLevel level, std::string_view message) override {
-    if (level == LogLevel::kDebug) return;
     if (port->size() >= kMaxWaitingLogLines) {
       ++dropped;
     } else {
@@ -58,22 +51,6 @@ struct PortLog final : LogSink {
   PortHandle port;
   std::atomic<int64_t> dropped{0};
 };
-
-void SetOption(NodeOptions& options, const std::string& name, PyObject* value) {
-  const auto set = [&](auto field) { Read(value, name, options.*field); };
-  if (internal::IsProtection(name) && PyUnicode_Check(value) && PyUnicode_GetLength(value) == 0)
-    Raise(PyExc_ValueError, name + " " + internal::kEmptyProtection);
-  if (name == "token") return Read(value, name, options.manager.token);
-  if (name == "insecure") return Read(value, name, options.manager.insecure);
-  if (name == "client") return set(&NodeOptions::client);
-  for (const NodeOption& option : NodeOptionTable()) {
-    if (name == option.name) return std::visit(set, option.field);
-  }
-  for (const auto& [further, field] : kFurtherOptions) {
-    if (name == further) return std::visit(set, field);
-  }
-  Raise(PyExc_TypeError, "there is no option " + name);
-}
 
 // The destructor blocks, and must not run on one of the node's own threads.
 void DestroyOnThread(OwnedNode* node) try {
@@ -87,14 +64,8 @@ void DestroyOnThread(OwnedNode* node) try {
 }
 
 std::pair<NodeHandle, std::string> NewNode(PyObject* given, PortHandle log_port) {
-  NodeOptions options{.manager = {.log = std::make_shared<PortLog>(std::move(log_port))}};
-  PyObject *key = nullptr, *value = nullptr;
-  std::string name;
-  for (Py_ssize_t position = 0; PyDict_Next(given, &position, &key, &value) != 0;) {
-    Read(key, "option", name);
-    SetOption(options, name, value);
-  }
-  const NodeHandle node(new OwnedNode(std::move(options)), DestroyOnThread);
+  NodeSettings settings = ReadOptions(given, std::make_shared<PortLog>(std::move(log_port)));
+  const NodeHandle node(new OwnedNode(std::move(settings)), DestroyOnThread);
   return {node, node->name()};
 }
 

@@ -7,14 +7,17 @@
 #include <thread>
 
 #include "grid/node.h"
+#include "grid/python/native/services.h"
 #include "handlers/cancellation.h"
 
 namespace grid::python {
 
 class OwnedNode : public Node, public std::enable_shared_from_this<OwnedNode> {
  public:
-  using Node::Node;
+  explicit OwnedNode(NodeSettings settings)
+      : Node(settings.ForNode()), services_(*this, std::move(settings)) {}
 
+  NodeServices& services() { return services_; }
   // Raises unless the node has a directory, without which its accessors would abort.
   Node& WithDirectory() {
     if (!HasDirectory()) python::Check(absl::FailedPreconditionError("this node has no directory"));
@@ -36,12 +39,13 @@ class OwnedNode : public Node, public std::enable_shared_from_this<OwnedNode> {
   };
   void RunStep(Step* step) {
     const std::lock_guard running(running_);
-    const absl::Status result = step == &start_ ? Start() : Stop();
+    const absl::Status result = step == &start_ ? services_.Start() : services_.Stop();
     const std::lock_guard lock(mutex_);
     step->result = result;
     for (const ReplyTo& reply : std::exchange(step->waiting, {})) reply(result);
   }
 
+  NodeServices services_;
   std::mutex running_, mutex_;  // the second guards the steps
   Step start_, stop_;
 };

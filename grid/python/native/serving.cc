@@ -2,11 +2,21 @@
 #include "grid/python/native/buffered_stream.h"
 #include "grid/python/native/owned_node.h"
 
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include <algorithm>
 #include <boost/asio/append.hpp>
 #include <boost/asio/associated_cancellation_slot.hpp>
 #include <boost/asio/post.hpp>
+#include <future>
+#include <thread>
 
+#include "absl/strings/str_split.h"
 #include "grid/actor/internal/topic_filter.h"
+#include "grid/actor/isolated_processes.h"
+#include "grid/python/native/saved_state.h"
 #include "handlers/internal/schema.h"
 
 namespace grid::python {
@@ -31,7 +41,8 @@ struct Job {
 
   NodeHandle node;  // `respond` needs its threads
   absl::AnyInvocable<void(Outcome)> respond;
-  const CancelHandle cancellation = std::make_shared<Cancellation>();
+  CancelHandle cancellation = std::make_shared<Cancellation>();  // the caller has gone
+  CancelHandle interruption = cancellation;                      // cancels the job's task
   Outcome outcome;
 };
 using JobHandle = std::shared_ptr<Job>;
@@ -41,13 +52,13 @@ struct Receiver {
   // Calls its `method` with a grid.Context and the arguments. The job's response ends `context`.
   template <typename Context, typename... Arguments>
   void Submit(std::string_view method, JobHandle job, Context& context, const Caller& caller,
-              Arguments... arguments) const {
+              Deadline deadline, Arguments... arguments) const {
     job->node = node.lock();
     if (job->node == nullptr) return;  // it is being destroyed
     context.OnCancel([of = job->cancellation] { of->Cancel(absl::CancelledError("cancelled")); });
     TextPairs metadata;
     for (const auto entry : context.meta().metadata) metadata.emplace_back(entry.key, entry.value);
-    address(method, std::move(job), caller.host, std::move(metadata), context.deadline(),
+    address(method, std::move(job), caller.host, std::move(metadata), deadline,
             std::move(arguments)...);
   }
 
@@ -78,13 +89,15 @@ void ServeHandler(ReplyTo address, const NodeHandle& node, int number, const std
   const SingleStarter single = [receiver](Buffer body, RequestContext& context, SingleReply reply) {
     auto job = std::make_shared<Job>();
     job->respond = [to = std::move(reply)](Outcome end) mutable { to(std::move(end.result)); };
-    receiver.Submit("on_request", std::move(job), context, context.caller(), std::move(body));
+    receiver.Submit("on_request", std::move(job), context, context.caller(), context.deadline(),
+                    std::move(body));
   };
   const StreamStarter stream = [receiver](Stream opened, RequestContext& context) {
     const auto to = std::make_shared<BufferedStream>(std::move(opened));
     const auto job = std::make_shared<Job>();
     job->respond = [to](const Outcome& end) { to->Finish(end.result.status()); };
-    receiver.Submit("on_stream", job, context, context.caller(), Buffer::CopyOf(to->initial()), to);
+    receiver.Submit("on_stream", job, context, context.caller(), context.deadline(),
+                    Buffer::CopyOf(to->initial()), to);
   };
   const HandlerId id = HandlerId{number}.Named(name);
   const HandlerTypes types = TypesOf(request, input.value_or(request), response);
@@ -98,8 +111,9 @@ void ServeHandler(ReplyTo address, const NodeHandle& node, int number, const std
 // Each handler is a coroutine that awaits a job, so mailboxes, order and leases work as for any actor.
 class PythonActor final : public Actor {
  public:
-  PythonActor(Receiver kind, const StartArguments& start)
+  PythonActor(Receiver kind, std::weak_ptr<StateStore> store, const StartArguments& start)
       : kind_(std::move(kind)),
+        store_(std::move(store)),
         start_(start.name.text(), {start.parameters.begin(), start.parameters.end()}) {
     OnOther(CoroutineBehaviour(std::bind_front(&PythonActor::Handle, this)));
     BeforeStop([this](ActorContext& context) { return RunHook(context, "on_stop", 0); });
@@ -107,22 +121,27 @@ class PythonActor final : public Actor {
   ~PythonActor() override { kind_.address(std::string_view("on_end"), number_); }
 
   asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
-    return RunHook(context, "on_start", start_);
+    const auto state = std::make_shared<SavedState>(store_, context.name(), context.epoch());
+    std::pair start(start_, state);
+    const absl::Status started = co_await RunHook(context, "on_start", std::move(start));
+    co_return state->WithFenceOfLoad(started);
   }
 
  private:
-  // A kill cancels the job, but still waits for it: the actor keeps its name while Python runs.
+  // Only a kill interrupts the job, and still waits for it: the actor keeps its name while Python runs.
   template <typename Argument>
-  asio::awaitable<Outcome> AwaitJob(ActorContext& context, const char* method, Argument& argument) {
-    const auto begin = [this, &context, method, &argument](auto handler) {
+  asio::awaitable<Outcome> AwaitJob(ActorContext& context, const char* method, Argument& argument,
+                                    Deadline deadline = Deadline::max()) {
+    const auto begin = [this, &context, method, &argument, deadline](auto handler) {
       auto job = std::make_shared<Job>();
+      job->interruption = std::make_shared<Cancellation>();
       if (auto slot = asio::get_associated_cancellation_slot(handler); slot.is_connected()) {
-        slot.assign([of = job->cancellation](auto) { of->Cancel(absl::CancelledError("killed")); });
+        slot.assign([of = job->interruption](auto) { of->Cancel(absl::CancelledError("killed")); });
       }
       job->respond = [resume = std::move(handler)](Outcome end) mutable {
         asio::post(asio::append(std::move(resume), std::move(end)));
       };
-      kind_.Submit(method, std::move(job), context, context.sender().process, number_,
+      kind_.Submit(method, std::move(job), context, context.sender().process, deadline, number_,
                    std::move(argument));
     };
     using Token = const asio::use_awaitable_t<>;
@@ -147,8 +166,12 @@ class PythonActor final : public Actor {
   }
 
   asio::awaitable<void> Handle(Letter& letter, ActorContext& context) {
-    std::pair message(std::string(letter.type()), Buffer::CopyOf(letter.body()));
-    Outcome outcome = co_await AwaitJob(context, "on_message", message);
+    std::pair message(std::pair<std::string, std::string>(letter.type(), context.sender().topic()),
+                      Buffer::CopyOf(letter.body()));
+    // Pass on only the deadline of a sender that waits, or a relay would end with its first message's.
+    const bool awaited = letter.acknowledge == Acknowledgement::kProcessed;
+    const Deadline deadline = awaited ? context.deadline() : Deadline::max();
+    Outcome outcome = co_await AwaitJob(context, "on_message", message, deadline);
     const absl::Status status = co_await Obey(context, outcome);
     if (outcome.rejected) co_return letter.reply.Refuse(status);
     status.ok() ? letter.reply.Answer(std::move(outcome.result)) : letter.reply.Fail(status);
@@ -157,19 +180,93 @@ class PythonActor final : public Actor {
   static inline std::atomic<int64_t> made_{0};
   const int64_t number_ = ++made_;  // a name may have an old and a new actor at once
   const Receiver kind_;
+  const std::weak_ptr<StateStore> store_;
   const std::pair<std::string, TextPairs> start_;
 };
 
-void HostKind(ReplyTo address, const NodeHandle& node, const std::string& path, bool on_call,
-              std::optional<int> count) {
-  Kind kind{.path = Checked(Path::Parse(path))};
-  kind.factory = [receiver = Receiver{std::move(address), node}](const StartArguments& start) {
-    return std::unique_ptr<Actor>(std::make_unique<PythonActor>(receiver, start));
+using KindHandle = std::shared_ptr<Kind>;
+
+absl::Status RefuseIsolation(const StartArguments& start) {
+  if (!start.isolated) return absl::OkStatus();
+  return absl::FailedPreconditionError("a Python actor can be isolated only if its kind is");
+}
+
+// Also returns whether its actors are isolated.
+std::pair<KindHandle, int64_t> NewKind(ReplyTo address, const NodeHandle& node,
+                                       const std::string& path, bool on_call,
+                                       std::optional<int> count, std::optional<Period> idle,
+                                       bool revive, std::optional<int> mailbox,
+                                       const std::optional<std::string>& placement) {
+  Kind kind{.path = Checked(Path::Parse(path)), .revive = revive};
+  // The node ends its store before its kinds, so hold that weakly.
+  kind.factory = [receiver = Receiver{std::move(address), node},
+                  store = std::weak_ptr(node->services().store())](const StartArguments& start) {
+    return std::unique_ptr<Actor>(std::make_unique<PythonActor>(receiver, store, start));
   };
-  if (on_call) kind.activation = Activation::OnCall();
+  if (on_call)
+    kind.activation = idle.has_value() ? Activation::OnCall(*idle) : Activation::OnCall();
   if (count.has_value()) kind.activation = Activation::Count(static_cast<size_t>(*count));
+  if (idle.has_value()) kind.options.idle = *idle;
+  if (mailbox.has_value()) kind.options.mailbox.capacity = static_cast<size_t>(*mailbox);
+  if (placement.has_value()) kind.placement = Checked(Placement::Parse(*placement));
+  const bool isolated = kind.placement.isolated();
+  if (!isolated) kind.admit = RefuseIsolation;
   Check(kind.Check());
-  node->Host(std::move(kind));
+  Check(kind.options.Check());
+  return {std::make_shared<Kind>(std::move(kind)), isolated};
+}
+
+// A running node hosts all of the list `kinds`, or none.
+void HostKinds(const NodeHandle& node, PyObject* kinds, int version, bool running) {
+  for (Py_ssize_t i = 0; i < PyList_Size(kinds); ++i) {
+    KindHandle kind;
+    Read(PyList_GetItem(kinds, i), "kind", kind);
+    kind->version = static_cast<uint64_t>(version);
+    node->Host(*kind);
+  }
+  if (running) Check(node->HostAddedKinds());
+}
+
+// Makes each process of the kind run `script`. Its file stays open, as that of any plugin does.
+void Isolate(const KindHandle& kind, const std::string& interpreter, const Borrowed& script) {
+  constexpr int kAboveThoseOfTheProcess = 10;
+  const int made = memfd_create("grid-kind", MFD_CLOEXEC);
+  const bool written = made >= 0 && write(made, script.buf, script.view().size()) == script.len;
+  const int file = written ? fcntl(made, F_DUPFD_CLOEXEC, kAboveThoseOfTheProcess) : -1;
+  if (file < 0) PyErr_SetFromErrno(PyExc_OSError);
+  close(made);
+  if (file < 0) throw PythonError();
+  kind->plugin = new internal::PluginFile{.path = interpreter, .descriptor = file};
+}
+
+// In the process of an isolated actor. The library ends that process.
+void RunIsolated(const KindHandle& kind, const std::vector<std::string>& arguments) {
+  KindTable kinds;
+  Check(kinds.Add(*kind));
+  std::thread([kinds, words = arguments]() mutable {
+    std::vector<char*> argv(words.size());
+    std::transform(words.begin(), words.end(), argv.begin(),
+                   [](auto& word) { return word.data(); });
+    _exit(
+        RunIsolatedActor(static_cast<int>(argv.size()), argv.data(), kinds).value_or(EXIT_FAILURE));
+  }).detach();
+}
+
+// Makes each reload wait for a job, whose response has the lines for the operator.
+void ServeReloads(ReplyTo address, const NodeHandle& node) {
+  node->services().settings.admin.reload =
+      [address = std::move(address)](
+          const std::string& cause) -> absl::StatusOr<std::vector<std::string>> {
+    std::promise<Outcome> promise;
+    std::future<Outcome> ended = promise.get_future();
+    auto job = std::make_shared<Job>();
+    job->respond = [to = std::move(promise)](Outcome end) mutable { to.set_value(std::move(end)); };
+    address(std::string_view("on_reload"), std::move(job), cause, TextPairs(), Deadline::max());
+    const absl::StatusOr<Buffer> lines = ended.get().result;
+    if (!lines.ok()) return lines.status();
+    return std::vector<std::string>(
+        absl::StrSplit(std::string(AsText(lines->view())), '\n', absl::SkipEmpty()));
+  };
 }
 
 // Without a period and a topic, the order is to stop.
@@ -203,16 +300,24 @@ void FailJob(const JobHandle& job, int code, const std::string& text, const Text
   job->Finish();
 }
 
-bool IsCancelled(const JobHandle& job) { return job->cancellation->cancelled(); }
+bool IsCancelled(const JobHandle& job) {
+  return job->cancellation->cancelled() || job->interruption->cancelled();
+}
 
+// Replies when the job's task must be cancelled.
 void AwaitCancellation(ReplyTo reply, const JobHandle& job) {
-  job->cancellation->OnCancel([reply] { reply(absl::OkStatus()); });
+  job->interruption->OnCancel([reply] { reply(absl::OkStatus()); });
 }
 
 [[maybe_unused]] const bool kServingExports[] = {
     Export<ServeHandler>("serve", "to", "node", "id", "name", "limit", "streams", "request",
                          "input", "response"),
-    Export<HostKind>("host", "to", "node", "path", "activation", "activation"),
+    Export<NewKind>("new_kind", "to", "node", "path", "activation", "activation", "idle", "revive",
+                    "mailbox", "placement"),
+    Export<HostKinds>("host", "node", "kinds", "version", "running"),
+    Export<Isolate>("isolate", "kind", "sys.executable", "script"),
+    Export<RunIsolated>("run_isolated", "kind", "arguments"),
+    Export<ServeReloads>("serve_reloads", "to", "node"),
     Export<Order>("order", "job", "timer", "seconds", "topic"),
     Export<AnswerJob>("answer", "job", "response"),
     Export<FailJob>("fail", "job", "code", "text", "details", "rejected"),

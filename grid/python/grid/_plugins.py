@@ -1,0 +1,190 @@
+"""The folder of code of the option `plugins`: FOLDER/REALM/*.py."""
+
+import importlib
+import importlib.abc
+import importlib.machinery
+import importlib.util
+import inspect
+import os
+import pathlib
+import stat
+import sys
+import types
+import uuid
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ._actors import HostedKind
+from ._endpoint import logger
+from ._errors import InvalidArgument
+from ._values import Handler
+from ._workers import Context, Job, workers
+
+if TYPE_CHECKING:
+    from ._node import Node
+
+
+class Realm(importlib.abc.MetaPathFinder, importlib.abc.Loader):
+    """A package with one version of a realm's helpers. They are imported from memory, so later edits have no effect."""
+
+    def __init__(self, folder: pathlib.Path, helpers: dict[pathlib.Path, bytes]) -> None:
+        self.folder, self.helpers = folder, helpers
+        self.package = f"grid_plugins_{folder.name.replace('.', '_')}_{uuid.uuid4().hex[:8]}"
+
+    def find_spec(self, name: str, path: object, target: object = None) -> importlib.machinery.ModuleSpec | None:
+        package, *parts = name.split(".")
+        if package != self.package:
+            return None
+        base = self.folder.joinpath(*parts)
+        if not parts or any(file.is_relative_to(base) for file in self.helpers):
+            return self.spec(name, base / "__init__.py")
+        return self.spec(name, file) if (file := base.with_suffix(".py")) in self.helpers else None
+
+    def spec(self, name: str, file: pathlib.Path) -> importlib.machinery.ModuleSpec:
+        spec = importlib.machinery.ModuleSpec(name, self, origin=str(file), is_package=file.name == "__init__.py")
+        spec.has_location = True
+        return spec
+
+    def exec_module(self, module: types.ModuleType, source: bytes | None = None) -> None:
+        file = pathlib.Path(str(module.__file__))
+        source = self.helpers.get(file, b"") if source is None else source
+        exec(compile(source, file, "exec", dont_inherit=True), vars(module))
+
+
+class Code(NamedTuple):
+    """One version of a file. It is pickled for the processes of isolated actors."""
+
+    realm: Realm
+    file: pathlib.Path
+    source: bytes
+
+    def run(self) -> types.ModuleType:
+        if self.realm not in sys.meta_path:
+            sys.meta_path.insert(0, self.realm)
+        importlib.import_module(self.realm.package)
+        name = f"{self.realm.package}.{self.file.stem.replace('.', '_')}_plugin"
+        module = sys.modules[name] = importlib.util.module_from_spec(self.realm.spec(name, self.file))
+        self.realm.exec_module(module, self.source)
+        return module
+
+
+class Additions(NamedTuple):
+    """The calls of one `register`. They take effect once it has returned."""
+
+    code: Code
+    kinds: list[HostedKind]
+    handlers: list[tuple[Handler[Any, Any], Callable[..., Any]]]
+
+
+class Plugins:
+    """Loads the folder, and receives the jobs of reloads. The library runs one reload at a time."""
+
+    def __init__(self, node: "Node", folder: str) -> None:
+        self._node, self._folder = node, pathlib.Path(folder)
+        self._realms: dict[pathlib.Path, Realm] = {}
+        self._loaded: dict[pathlib.Path, Additions] = {}
+        self._handlers: set[tuple[pathlib.Path, int]] = set()
+        self._version = -1
+
+    def on_reload(self, context: Context) -> None:
+        def encode(lines: list[str]) -> bytes:
+            return "\n".join(lines).encode(errors="backslashreplace")
+
+        workers().submit(Job(context, "the reload", self.load, encode, self._node._loop))
+
+    def load(self) -> list[str]:
+        """Runs the new and changed files, and returns what has changed. An error names all files that have failed."""
+        self._version += 1
+        lines: list[str] = []
+        errors: list[str] = []
+        files = self._read(errors)
+        fresh = {}
+        for file, code in files.items():
+            if file not in self._loaded or self._loaded[file].code != code:
+                _try(file, errors, lambda: fresh.update({file: self._register(code)}))
+        # Add nothing until all have run, because a kind may have moved to an earlier file.
+        current = {file: added for file, added in (self._loaded | fresh).items() if file in files}
+        for file, added in fresh.items():
+            _try(file, errors, lambda: lines.extend(self._add(added, current)))
+        lines += [f"{file} is gone; its code stays until a restart" for file in self._loaded if not file.exists()]
+        if errors:
+            raise InvalidArgument("; ".join(errors), "not-sent")
+        return lines if files else [f"there is no {self._folder}/REALM/*.py"]
+
+    def _register(self, code: Code) -> Additions:
+        if not callable(register := getattr(code.run(), "register", None)):
+            raise TypeError("it has no function register(node, realm); the name of a helper must begin with _")
+        added = self._node._additions = Additions(code, [], [])
+        try:
+            if inspect.iscoroutine(result := register(self._node, code.realm.folder.name)):
+                result.close()
+                raise TypeError("register must be a plain function")
+        finally:
+            self._node._additions = None
+        return added
+
+    def _add(self, added: Additions, current: dict[pathlib.Path, Additions]) -> Iterator[str]:
+        node, file = self._node, added.code.file
+        for kind in added.kinds:
+            owners = [other.code.file for other in current.values() for one in other.kinds if one.path == kind.path]
+            if len(owners) > 1 or kind.path in node._own_kinds:
+                others = ", ".join(map(str, owners)) + " and the program" * (kind.path in node._own_kinds)
+                raise InvalidArgument(f"the kind {kind.path} is hosted more than once, by {others}")
+        for handler, function in added.handlers:
+            if (file, handler.id) in self._handlers:
+                yield f"{handler} keeps its former code until a restart"
+            else:
+                node.handle(handler)(function)
+                self._handlers.add((file, handler.id))
+        node._host(added.kinds, self._version)
+        self._loaded[file] = added
+        yield f"loaded the plugin {file}"
+
+    def _read(self, errors: list[str]) -> dict[pathlib.Path, Code]:
+        files: dict[pathlib.Path, Code] = {}
+
+        def read_realm(folder: pathlib.Path) -> None:
+            sources = dict(_sources(folder))
+            helpers = {file: text for file, text in sources.items() if file.parent != folder or file.name[0] == "_"}
+            if folder not in self._realms or self._realms[folder].helpers != helpers:
+                self._realms[folder] = Realm(folder, helpers)
+            files.update({file: Code(self._realms[folder], file, text)
+                          for file, text in sources.items() if file not in helpers})
+
+        entries: list[pathlib.Path] = []
+        _try(self._folder, errors, lambda: entries.extend(_entries(self._folder)))
+        for entry in entries:
+            if entry.name[0] != "_" and entry.is_dir():
+                _try(entry, errors, lambda: read_realm(entry))
+            elif entry.name[0] != "_" and entry.suffix == ".py":
+                errors.append(f"{entry}: move it into a subfolder that is named after its realm")
+        return files
+
+
+def _try(path: pathlib.Path, errors: list[str], action: Callable[[], object]) -> None:
+    try:
+        action()
+    except (Exception, SystemExit) as error:
+        logger.error("can't load %s", path, exc_info=error)
+        errors.append(f"{path}: {type(error).__name__}: {error}")
+
+
+def _checked(path: pathlib.Path) -> pathlib.Path:
+    if path.stat().st_mode & stat.S_IWOTH and not os.statvfs(path).f_flag & os.ST_RDONLY:
+        raise PermissionError(f"every user can write {path}; use chmod o-w")
+    return path
+
+
+def _entries(folder: pathlib.Path) -> list[pathlib.Path]:
+    """Leaves out hidden ones, such as the copies that editors and rsync make."""
+    return sorted(entry for entry in _checked(folder).iterdir() if entry.name[0] != "." and entry.name != "__pycache__")
+
+
+def _sources(folder: pathlib.Path, in_helper: bool = False) -> Iterator[tuple[pathlib.Path, bytes]]:
+    for entry in _entries(folder):
+        if entry.is_dir() and (in_helper or entry.name[0] == "_"):
+            yield from _sources(entry, True)
+        elif entry.suffix == ".py":
+            if not stat.S_ISREG(_checked(entry).stat().st_mode):  # opening a pipe could block for ever
+                raise OSError(f"{entry} is not a regular file")
+            yield entry, entry.read_bytes()

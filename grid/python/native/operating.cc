@@ -1,0 +1,50 @@
+// The functions of a member for its reloads, its plugins and its isolated actors.
+#include "grid/python/native/owned_node.h"
+
+#include <string>
+#include <thread>
+#include <utility>
+#include <variant>
+
+#include "grid/node/node_parts.h"
+
+namespace grid::python {
+namespace {
+
+void ReloadNode(ReplyTo reply, const NodeHandle& node) {
+  std::thread([reply = std::move(reply), node] {
+    reply(node->services().Reload("reload"));
+  }).detach();
+}
+
+std::string PluginsFolder(const NodeHandle& node) { return node->services().settings.plugins; }
+
+TextPairs TextsOf(const NodeOptions& options) {
+  TextPairs texts;
+  for (const NodeOption& option : NodeOptionTable()) {
+    if (const auto* const field = std::get_if<std::string NodeOptions::*>(&option.field))
+      texts.emplace_back(option.name, options.**field);
+  }
+  return texts;
+}
+
+// The options of a client in another process, with this member's credentials and store. Some are empty.
+TextPairs ClientOptions(const NodeHandle& node) {
+  const NodeSettings& settings = node->services().settings;
+  IsolatedSettings member = {{"manager.token", settings.node.manager.token}};
+  for (const auto& [name, text] : TextsOf(settings.node)) member[name] = text;
+  member["local"] = node->name();
+  const NodeOptions client = internal::ClientOptionsFrom(std::move(member), "");
+  TextPairs options = TextsOf(client);
+  options.emplace_back("members", client.members[0]);
+  options.emplace_back("token", client.manager.token);
+  options.emplace_back("state", settings.state);
+  return options;
+}
+
+[[maybe_unused]] const bool kOperatingExports[] = {Export<ReloadNode>("reload", "reply", "node"),
+                                                   Export<PluginsFolder>("plugins_folder", "node"),
+                                                   Export<ClientOptions>("client_options", "node")};
+
+}  // namespace
+}  // namespace grid::python

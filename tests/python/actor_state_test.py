@@ -1,0 +1,111 @@
+"""Saved state, in a folder and in etcd."""
+import pathlib
+import shutil
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+import grid
+from programs import Program, free_address, until
+
+
+class Cart(grid.Actor):
+    def on_start(self) -> None:
+        self.items = self.load([])
+
+    @grid.on("add")
+    def add(self, item: Any) -> Any:
+        self.save(self.items + [item])
+        self.items.append(item)
+        return self.items
+
+    @grid.on("swap")
+    async def swap(self, value: Any) -> Any:
+        former = await self.aio.load("nothing")
+        await (self.aio.erase() if value == "erase" else self.aio.save(value))
+        return former
+
+    @grid.on("clear")
+    def clear(self, _: None) -> None:
+        self.erase()
+
+
+@pytest.fixture(scope="module")
+def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    if shutil.which("etcd") is None:
+        pytest.skip("needs etcd")
+    address, peer = free_address(), free_address()
+    with Program("etcd", "--data-dir", tmp_path_factory.mktemp("etcd"), "--listen-client-urls", address,
+                 "--advertise-client-urls", address, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+                 "--initial-cluster", f"default={peer}") as server:
+        until(lambda: server.poll() is not None or "ready to serve client requests" in server.output())
+        assert server.poll() is None, server.output()
+        yield address.replace("http", "etcd")
+
+
+@pytest.fixture(params=["folder", "etcd"])
+def store(request: pytest.FixtureRequest, tmp_path: pathlib.Path) -> dict[str, Any]:
+    if request.param == "folder":
+        return {"state": tmp_path / "state"}
+    return {"state": request.getfixturevalue("etcd"), "etcd_prefix": f"{tmp_path.name}/"}
+
+
+def shop(**options: Any) -> grid.Node:
+    node = grid.Node(**{"local": free_address(), "directory": "local", **options})
+    node.host("shop/cart", Cart)
+    return node
+
+
+def test_a_state_outlasts_its_actor_and_its_member(store: dict[str, Any]) -> None:
+    with shop(**store) as node:
+        assert node.actor("shop/cart/1").call("add", {1: b"\xff"}) == [{1: b"\xff"}]
+        node.stop_actor("shop/cart/1")
+        assert node.actor("shop/cart/1").call("add", "fig") == [{1: b"\xff"}, "fig"]
+        assert [node.actor("shop/cart/2").call("swap", value) for value in (None, "erase", [])] == [
+            "nothing", None, "nothing"]
+    with shop(**store) as node:
+        assert len(node.actor("shop/cart/1").call("add", "plum")) == 3
+        node.actor("shop/cart/1").call("clear")
+        node.stop_actor("shop/cart/1")
+        assert node.actor("shop/cart/1").call("add", "lime") == ["lime"]
+
+
+def test_a_former_holder_is_fenced(store: dict[str, Any]) -> None:
+    with shop(**store) as old, shop(**store) as new:  # two clusters, so both hold the name
+        old.actor("shop/cart/1").call("add", "apple")
+        assert new.actor("shop/cart/1").call("add", "fig") == ["apple", "fig"]
+        for message in "add", "clear":
+            with pytest.raises(grid.FailedPrecondition):
+                old.actor("shop/cart/1").call(message, "stale")
+        # This directory's epochs are behind the store's. The failed load lifts them.
+        old.stop_actor("shop/cart/1")
+        assert old.actor("shop/cart/1").call("add", "plum") == ["apple", "fig", "plum"]
+
+
+def test_names_and_states_share_an_etcd(etcd: str) -> None:
+    for items in ["apple"], ["apple", "fig"]:
+        with shop(directory=etcd, state=etcd, etcd_prefix="shared/") as node:
+            assert node.actor("shop/cart/1").call("add", items[-1]) == items
+
+
+def test_without_a_store_a_load_fails() -> None:
+    with shop() as node, pytest.raises(grid.FailedPrecondition, match="option state"):
+        node.start_actor("shop/cart/1")
+
+
+@pytest.mark.parametrize("state", ["redis://127.0.0.1:1", "etcd://nowhere", "/dev/null/state"])
+def test_an_unusable_store_is_named(state: str) -> None:
+    with pytest.raises(grid.Error, match="^state"):
+        shop(state=state)
+
+
+def test_an_actor_may_have_its_own_load_save_and_aio(member: grid.Node) -> None:
+    class Scale(grid.Actor):
+        @grid.on("weigh")
+        def weigh(self: Any, _: None) -> Any:
+            self.load, self.save, self.aio = 1, 2, 3
+            return self.load + self.save + self.aio
+
+    member.host("a/scale", Scale)
+    assert member.actor("a/scale/1").call("weigh") == 6

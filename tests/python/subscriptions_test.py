@@ -1,0 +1,64 @@
+"""Node.subscribe."""
+import itertools
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import grid
+from programs import LIMIT, until
+
+BLOCK = grid.Handler[grid.Raw, None](name="block")
+MEBIBYTE = bytes(1 << 20)
+
+
+def test_a_burst_arrives_whole(cluster: grid.Node) -> None:
+    with cluster.subscribe("bursts/small") as messages:
+        for number in range(3000):
+            cluster.publish("bursts/small", "item", [number, "x" * 1000])
+        for number in range(3000):
+            assert next(messages).value[0] == number
+
+
+@pytest.mark.parametrize("reads", [True, False])
+def test_publishers_wait_until_the_reader_reads_or_leaves(cluster: grid.Node, reads: bool) -> None:
+    sent = []
+
+    def publish() -> None:
+        for number in range(150):
+            cluster.publish("bursts/large", "item", [number, MEBIBYTE])
+            sent.append(number)
+
+    with ThreadPoolExecutor(1) as pool:
+        with cluster.subscribe("bursts/large") as messages:
+            publisher = pool.submit(publish)
+            until(lambda: len(sent) >= 60)
+            with pytest.raises(TimeoutError):
+                publisher.result(2)
+            if reads:
+                assert [message.value[0] for message in itertools.islice(messages, 150)] == list(range(150))
+        publisher.result(LIMIT)
+
+
+def test_a_lossy_reader_delays_no_publisher(cluster: grid.Node) -> None:
+    with cluster.subscribe("bursts/lossy", lossy=True) as messages:
+        for number in range(150):
+            cluster.publish("bursts/lossy", "item", [number, MEBIBYTE])
+        read = missed = 0
+        while read + missed < 150:
+            read, missed = read + 1, missed + next(messages).missed
+        assert missed > 0 and read + missed == 150
+
+
+def test_a_definition_decides_the_format(cluster: grid.Node) -> None:
+    blocks = [b"7", b"", b"\xc0", b"\xff\xfe"]
+    with cluster.subscribe("formats/all", BLOCK, grid.Handler[int, None](name="count")) as messages:
+        for block in blocks:
+            cluster.publish("formats/all", BLOCK, block)
+        cluster.publish("formats/all", grid.Handler[grid.Raw, None](name="count"), b"\xc1")
+        cluster.publish("formats/all", "other", "text")
+        assert [next(messages).value for _ in blocks] == blocks
+        with pytest.raises(grid.InvalidArgument):
+            next(messages)
+        assert next(messages) == ("formats/all", "other", "text", 0)
+    with pytest.raises(TypeError, match="grid.Handler"):
+        cluster.subscribe("formats/all", "block")  # type: ignore[arg-type]
