@@ -15,6 +15,8 @@ Request = TypeVar("Request")
 Response = TypeVar("Response")
 Value = TypeVar("Value")
 Raw = Annotated[bytes, "grid.Raw"]  # the type of a payload that is sent as it is
+_idle_packers: list[Any] = []  # making one costs more than packing a small value
+_MAX_KEPT_BYTES = 64 << 10  # a packer keeps the memory of its largest value
 
 
 class Attached(NamedTuple, Generic[Value]):
@@ -56,8 +58,8 @@ class Form:
                 value = self._protobuf.FromString(payload)
             else:
                 value = self._unpack(payload, _native.scan(payload, self._limited)) if payload else None
-                if self._check is not None:
-                    self._check.verify(value)
+                if (check := self._check) is not None and (check.parts or type(value) not in check.classes):
+                    check.verify(value)
         except Mismatch as error:
             raise InvalidArgument(f"payload{error.path:.500}: {error}") from None
         except Exception as error:
@@ -76,9 +78,16 @@ class Form:
         if not self.shape:
             raise TypeError(f"the payload must be {(self._protobuf or bytes).__name__}, not {type(value).__name__}")
         try:
-            return msgpack.packb(value, datetime=True, unicode_errors="surrogateescape")
+            packer = _idle_packers.pop()
+        except IndexError:
+            packer = msgpack.Packer(datetime=True, unicode_errors="surrogateescape")
+        try:
+            packed = packer.pack(value)
         except (OverflowError, RecursionError, BufferError) as error:
             raise ValueError(f"can't encode the payload: {error}") from None
+        if len(packed) <= _MAX_KEPT_BYTES:
+            _idle_packers.append(packer)
+        return packed
 
 
 ANY = Form()
