@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "absl/strings/str_cat.h"
+#include "grid/base/byte_scan.h"
 
 namespace grid::internal {
 namespace {
@@ -36,6 +37,11 @@ bool IsControl(uint32_t code) {
          (code >= 0x2066 && code <= 0x2069);
 }
 
+// Whether a control character that JSON allows in a string can begin with `byte`.
+bool MayBeginControl(uint8_t byte) { return byte == 0x7f || byte == 0xc2 || byte == 0xe2; }
+
+bool IsBeyondAscii(uint8_t byte) { return byte >= 0x80; }
+
 void AppendEscaped(char byte, std::string* out) {
   switch (byte) {
     case '\n':
@@ -55,7 +61,7 @@ bool IsUtf8(std::string_view text) {
   while (!text.empty()) {
     const Character first = FirstOf(text);
     if (!first.valid) return false;
-    text.remove_prefix(first.bytes);
+    text.remove_prefix(first.bytes == 1 ? CountUntil<IsBeyondAscii>(text) : first.bytes);
   }
   return true;
 }
@@ -78,17 +84,18 @@ std::string Escaped(std::string_view text, std::string_view keep) {
 
 std::string EscapedJson(std::string_view json) {
   std::string out;
-  out.reserve(json.size());
-  while (!json.empty()) {
-    const Character first = FirstOf(json);
-    // Those below the space can only be white space between values.
-    if (first.code > ' ' && IsControl(first.code)) {
-      absl::StrAppend(&out, "\\u", absl::Hex(first.code, absl::kZeroPad4));
-    } else {
-      out += json.substr(0, first.bytes);
+  out.reserve(json.size() + 1);  // callers append a newline
+  size_t copied = 0;
+  for (size_t at = 0; (at += CountUntil<MayBeginControl>(json.substr(at))) < json.size();) {
+    const Character found = FirstOf(json.substr(at));
+    if (found.valid && IsControl(found.code)) {
+      out += json.substr(copied, at - copied);
+      absl::StrAppend(&out, "\\u", absl::Hex(found.code, absl::kZeroPad4));
+      copied = at + found.bytes;
     }
-    json.remove_prefix(first.bytes);
+    at += found.bytes;
   }
+  out += json.substr(copied);
   return out;
 }
 

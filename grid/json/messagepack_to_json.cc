@@ -9,6 +9,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
+#include "grid/base/byte_scan.h"
 #include "grid/base/escape.h"
 #include "grid/base/text.h"
 #include "grid/json/json_parser.h"
@@ -17,12 +18,25 @@
 namespace grid::internal {
 namespace {
 
+bool NeedsJsonEscape(uint8_t byte) { return byte < 0x20 || byte == '"' || byte == '\\'; }
+
+void AppendJsonEscape(char byte, std::string* out) {
+  constexpr std::string_view kBytes = "\n\"\\\r\t\b\f", kLetters = "n\"\\rtbf";
+  *out += '\\';
+  if (const size_t index = kBytes.find(byte); index != std::string_view::npos) {
+    *out += kLetters[index];
+  } else {
+    absl::StrAppend(out, "u", absl::Hex(byte, absl::kZeroPad4));
+  }
+}
+
 // Each function reads one value and appends its JSON. It returns false if the bytes are malformed.
 class JsonPrinter {
  public:
   JsonPrinter(BytesView payload, std::span<const ValueType> types) : in_(payload), types_(types) {}
 
   absl::StatusOr<std::string> PrintRoot() {
+    out_.reserve(in_.remaining());  // enough for one long string
     if (Print(types_.front(), 0)) return std::move(out_);
     return absl::InvalidArgumentError(
         absl::StrCat("the value is not MessagePack, or is nested deeper than ", kMaxValueDepth));
@@ -123,8 +137,15 @@ class JsonPrinter {
     return true;
   }
 
+  // Boost.JSON copies a string byte by byte, into a result that grows several times.
   void PrintString(std::string_view text) {
-    out_ += boost::json::serialize(boost::json::string_view(text.data(), text.size()));
+    out_ += '"';
+    for (size_t plain = 0; (plain = CountUntil<NeedsJsonEscape>(text)) < text.size();) {
+      out_ += text.substr(0, plain);
+      AppendJsonEscape(text[plain], &out_);
+      text.remove_prefix(plain + 1);
+    }
+    out_.append(text) += '"';
   }
 
   void PrintBytes(std::string_view bytes, const ValueType& type, bool is_str) {

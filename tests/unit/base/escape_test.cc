@@ -4,7 +4,9 @@
 
 #include <memory>
 #include <string>
+#include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "grid/base/log.h"
 #include "grid/testing/capture_log.h"
 #include "grid/testing/virtual_clock.h"
@@ -34,6 +36,27 @@ TEST(EscapeTest, WhatOnlyLooksLikeUtf8IsNone) {
                             "\xf4\x90\x80\x80", "\xe2\x82", "\x80"}) {
     EXPECT_FALSE(IsUtf8(bytes));
     EXPECT_EQ(Escaped(bytes).size(), 4 * std::string(bytes).size());
+  }
+}
+
+TEST(EscapeTest, ACharacterIsFoundAtEachPlaceOfALongText) {
+  const std::pair<std::string, std::string> escapes[] = {
+      {"\x7f", "\\u007f"},         {"\xc2\x80", "\\u0080"},     {"\xc2\x9f", "\\u009f"},
+      {"\xe2\x80\xa8", "\\u2028"}, {"\xe2\x80\xae", "\\u202e"}, {"\xe2\x81\xa9", "\\u2069"},
+      {"\u00a0", "\u00a0"},        {"\u20ac", "\u20ac"},        {"\U0001F600", "\U0001F600"}};
+  for (size_t place = 0; place <= 50; ++place) {
+    const auto twice = [place](const std::string& part) {
+      return absl::StrCat(std::string(place, 'a'), part, std::string(50 - place, 'b'), part);
+    };
+    for (const auto& [character, escaped] : escapes) {
+      EXPECT_TRUE(IsUtf8(twice(character)));
+      EXPECT_EQ(EscapedJson(twice(character)), twice(escaped));
+    }
+    for (const char* bytes : {"\x80", "\xc2", "\xe2\x80", "\xff"}) {
+      EXPECT_FALSE(IsUtf8(twice(bytes)));
+      EXPECT_FALSE(IsUtf8(std::string(place, 'a') + bytes + std::string(50, 'b')));
+      EXPECT_EQ(EscapedJson(twice(bytes)), twice(bytes));
+    }
   }
 }
 

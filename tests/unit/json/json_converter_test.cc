@@ -172,6 +172,15 @@ TEST(JsonConverter, TextStaysText) {
   EXPECT_THAT(ErrorOf<std::string>("\"\xff\""), HasSubstr("UTF-8"));
 }
 
+TEST(JsonConverter, EscapesEachAsciiCharacterAsBoostDoes) {
+  for (char byte = 0; byte < 0x7f; ++byte) {
+    for (size_t place = 0; place <= 40; ++place) {
+      const std::string text = std::string(place, 'a') + byte + std::string(40 - place, 'b') + byte;
+      ASSERT_EQ(Written(text), boost::json::serialize(boost::json::string(text)));
+    }
+  }
+}
+
 TEST(JsonConverter, TakesTheFormsThatOtherLanguagesWrite) {
   EXPECT_EQ(Read<int64_t>("-1472264933949945808"), -1472264933949945808);
   EXPECT_EQ(Read<int>("1e3"), 1000);
