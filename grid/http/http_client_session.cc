@@ -59,6 +59,8 @@ class HttpClientSession : public std::enable_shared_from_this<HttpClientSession>
     Spawn(
         loop_.io(), [self] { return self->connection_.Receive(); }, failed);
     Spawn(
+        loop_.io(), [self] { return self->connection_.SendLines(); }, failed);
+    Spawn(
         loop_.io(), [self] { return self->Run(); }, failed);
   }
 

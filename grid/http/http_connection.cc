@@ -44,13 +44,17 @@ HttpConnection::HttpConnection(PlainRequest& first, Clock& clock, const HttpCall
       timer_(*first.io, clock, [this] { Close(); }),
       full_timer_(*first.io, clock, [this] { Close(); }),
       changed_(*first.io, asio::steady_timer::time_point::max()),
-      input_(TextOfFirst(first)) {
+      input_(TextOfFirst(first)),
+      lines_changed_(*first.io, asio::steady_timer::time_point::max()) {
   channel_->Uninherit();
   channel_->EndWhenSilentFor(
       std::max(std::chrono::ceil<std::chrono::seconds>(options.idle_timeout), kLeastSilence));
 }
 
-HttpConnection::~HttpConnection() { ReleaseBody(); }
+HttpConnection::~HttpConnection() {
+  ReleaseBody();
+  buffered_ -= lines_.size();
+}
 
 // --- Requests ---
 
@@ -218,21 +222,41 @@ asio::awaitable<void> HttpConnection::Respond(std::string_view content_type,
 }
 
 asio::awaitable<void> HttpConnection::WriteLine(std::string_view json) {
-  std::string bytes;
+  const size_t before = lines_.size();
   if (!std::exchange(has_lines_, true)) {
     if (can_chunk_) response_.set(http::field::transfer_encoding, "chunked");
     // Without chunks, only a reset tells a stream that was cut off from a whole one.
     if (!can_chunk_) channel_->SetEndsWithReset(true);
     response_.set("X-Accel-Buffering", "no");  // for nginx
     keep_alive_ = keep_alive_ && can_chunk_;
-    bytes = TakeResponseHeader(kLinesType);
+    lines_ += TakeResponseHeader(kLinesType);
   }
-  if (can_chunk_) absl::StrAppend(&bytes, absl::Hex(json.size() + 1), "\r\n");
-  absl::StrAppend(&bytes, Piece(json), can_chunk_ ? "\n\r\n" : "\n");
-  co_await Write(bytes);
+  if (can_chunk_) absl::StrAppend(&lines_, absl::Hex(json.size() + 1), "\r\n");
+  absl::StrAppend(&lines_, Piece(json), can_chunk_ ? "\n\r\n" : "\n");
+  buffered_ += lines_.size() - before;
+  if (!std::exchange(sending_lines_, true)) lines_changed_.cancel();
+  if (lines_.size() >= kWriteBytes) co_await AwaitLinesSent();
+}
+
+asio::awaitable<void> HttpConnection::SendLines() {
+  while (!closed()) {
+    if (lines_.empty()) {
+      if (std::exchange(sending_lines_, false)) lines_changed_.cancel();
+      co_await lines_changed_.async_wait(kTuple);
+    } else {
+      const std::string lines = std::exchange(lines_, {});
+      buffered_ -= lines.size();  // Write charges them again
+      co_await Write(lines);
+    }
+  }
+}
+
+asio::awaitable<void> HttpConnection::AwaitLinesSent() {
+  while (sending_lines_ && !closed()) co_await lines_changed_.async_wait(kTuple);
 }
 
 asio::awaitable<void> HttpConnection::EndLines() {
+  co_await AwaitLinesSent();
   if (!has_lines_) {
     co_await Respond(kLinesType, "");
   } else if (can_chunk_) {
@@ -247,6 +271,7 @@ asio::awaitable<void> HttpConnection::Fail(const absl::Status& error) {
   if (has_lines_) {
     keep_alive_ = false;
     co_await WriteLine(json);
+    co_await AwaitLinesSent();
     co_return;
   }
   response_.result(HttpStatusOf(error));
@@ -275,6 +300,7 @@ void HttpConnection::Close() {
   timer_.Clear();
   channel_->Close();
   changed_.cancel();
+  lines_changed_.cancel();
   cancellation_->Cancel(absl::CancelledError("the HTTP connection was closed"));
 }
 

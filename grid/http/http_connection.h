@@ -36,8 +36,9 @@ class HttpConnection {
                  std::atomic<size_t>& buffered, std::function<bool()> draining);
   ~HttpConnection();
 
-  // Must run beside the other operations. Ends when the connection is closed.
+  // Both must run beside the other operations. They end when the connection is closed.
   asio::awaitable<void> Receive();
+  asio::awaitable<void> SendLines();
 
   // Errors are refusals (http_error.h), or kCancelled once the connection is closed.
   asio::awaitable<absl::StatusOr<HttpRequest>> ReadHeader();
@@ -47,7 +48,8 @@ class HttpConnection {
   // The header of the next response. Its status is 200 unless it is changed.
   boost::beast::http::response_header<>& response() { return response_; }
   asio::awaitable<void> Respond(std::string_view content_type, std::string_view body);
-  // Sends a JSON line, behind the header if it is the first.
+  // Queues a JSON line, behind the header if it is the first. The lines of one event share a write.
+  // Waits for that write only if the queue is full.
   asio::awaitable<void> WriteLine(std::string_view json);
   asio::awaitable<void> EndLines();
   // Responds with `error`. After a line it is the last line, and the response stays incomplete, so
@@ -75,6 +77,7 @@ class HttpConnection {
   absl::Status OverBudgetError() const;
   void ReleaseBody();
   asio::awaitable<void> AwaitChange();
+  asio::awaitable<void> AwaitLinesSent();
   std::string TakeResponseHeader(std::string_view content_type);
   asio::awaitable<void> Write(std::string_view bytes);
   void SetIdleTimer() { timer_.Set(clock_.Now() + options_.idle_timeout); }
@@ -90,6 +93,9 @@ class HttpConnection {
   asio::steady_timer changed_;  // never expires; it is cancelled to wake the other coroutine
   std::string input_;           // received, and not parsed yet
   bool lingers_ = false;
+  asio::steady_timer lines_changed_;  // like `changed_`, for the next two members
+  std::string lines_;                 // wait for SendLines; charged to buffered_
+  bool sending_lines_ = false;        // from a queued line until all are written
 
   // Of the present request.
   std::optional<Parser> parser_;

@@ -7,6 +7,7 @@
 #include <array>
 #include <atomic>
 #include <boost/asio/bind_executor.hpp>
+#include <boost/asio/steady_timer.hpp>
 #include <future>
 #include <random>
 
@@ -241,6 +242,32 @@ TEST_F(HttpCallsTest, AStreamIsOneLineForEachMessage) {
   EXPECT_EQ(
       HttpCaller(port_).Exchange("POST /call/count HTTP/1.0\r\nContent-Length: 1\r\n\r\n2").body,
       "1\n2\n");
+}
+
+TEST_F(HttpCallsTest, WaitingLinesShareAWrite_AndDoNotWaitForLaterOnes) {
+  live::NeedProgram("ss");
+  Start();
+  static constexpr int kLines = 1000;
+  constexpr StreamHandler<NoPayload, NoPayload, int> kBurst{HandlerId{20}, "burst"};
+  const auto burst = [](decltype(kBurst)::HandlerStream& stream,
+                        RequestContext& context) -> asio::awaitable<absl::Status> {
+    absl::Status status;
+    for (int i = 1; i <= kLines && status.ok(); ++i) status = co_await stream.Write(-i);
+    asio::steady_timer timer(co_await asio::this_coro::executor);
+    while (!context.cancelled()) {
+      timer.expires_after(std::chrono::milliseconds(1));
+      co_await timer.async_wait(asio::use_awaitable);
+    }
+    co_return status;
+  };
+  ASSERT_EQ(kBurst.Register(*manager_, burst), absl::OkStatus());
+  HttpCaller caller(port_);
+  caller.Send(HttpPost("/call/burst", ""));
+  const std::string last = absl::StrCat(-kLines, "\n\r\n");
+  ASSERT_THAT(caller.ReadUntil(last), ::testing::EndsWith(last));
+  const std::string socket = RunProgram({"ss", "-tni", "sport", absl::StrCat(":", port_)}).out;
+  constexpr std::string_view kSegments = "data_segs_out:";
+  EXPECT_LT(std::stoi(socket.substr(socket.find(kSegments) + kSegments.size())), kLines / 10);
 }
 
 TEST_F(HttpCallsTest, AStreamThatFailsLaterEndsWithItsError_AndStaysIncomplete) {
