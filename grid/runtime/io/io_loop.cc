@@ -25,8 +25,7 @@ void IoLoop::Probe() {
   });
 }
 
-IoLoops::IoLoops(int threads, std::chrono::microseconds poll_budget)
-    : polls_(poll_budget.count() != 0) {
+IoLoops::IoLoops(int threads, std::chrono::microseconds poll_budget) {
   made_.Set();
   for (int i = 0; i < threads; ++i) {
     // One thread runs each: the hint makes the io_context skip wake-ups it would need for more.
@@ -61,7 +60,7 @@ void IoLoops::Start(std::shared_ptr<LogSink> log) {
     running_ = true;
   }
   for (size_t i = 0; i < runners_.size(); ++i) {
-    if (!polls_) runner(i).meter().OnSaturation([this, i] { LogSaturation(i); });
+    runner(i).meter().OnSaturation([this, i] { LogSaturation(i); });
     runner(i).Start();
   }
 }
@@ -88,7 +87,6 @@ std::vector<IoThreadStats> IoLoops::ThreadStats() const {
 }
 
 size_t IoLoops::CountSaturated(const std::vector<IoThreadStats>& threads) const {
-  if (polls_) return 0;
   const auto saturated = [](const IoThreadStats& one) { return one.busy >= Saturation::kBusy; };
   return static_cast<size_t>(std::count_if(threads.begin(), threads.end(), saturated));
 }

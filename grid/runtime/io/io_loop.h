@@ -211,8 +211,6 @@ class IoLoops {
   void LogSaturation(size_t index) const;
   void LogBlocked(const IoLoop& loop) const;
 
-  // A thread that polls uses its core even under a light load, so it never counts as saturated.
-  const bool polls_ = false;
   std::vector<std::unique_ptr<asio::io_context>> owned_;
   std::vector<std::unique_ptr<IoLoop>> loops_;
   std::vector<std::unique_ptr<LoopRunner>> runners_;  // of owned_

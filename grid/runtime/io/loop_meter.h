@@ -1,11 +1,14 @@
 // LoopMeter: the CPU time of the threads that run one I/O loop, and how busy they have been lately.
 //
-// It has no timer, so an idle loop pays nothing. A busy loop reads it now and then. Thread-safe.
+// Polls count as CPU time, but not as being busy. The meter has no timer, so an idle loop pays nothing.
+// A busy loop reads it now and then. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_IO_LOOP_METER_H_
 #define GRID_GRID_RUNTIME_IO_LOOP_METER_H_
 
 #include <pthread.h>
 
+#include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <ctime>
 #include <functional>
@@ -52,6 +55,12 @@ class LoopMeter {
     pthread_getcpuclockid(pthread_self(), &threads_.emplace_back().clock);
   }
 
+  // For the thread that has the loop.
+  void AddPolling(std::chrono::nanoseconds time) {
+    polled_.store(polled() + time, std::memory_order_relaxed);
+  }
+  std::chrono::nanoseconds polled() const { return polled_.load(std::memory_order_relaxed); }
+
   IoThreadStats Read() {
     const std::lock_guard lock(mutex_);
     double seconds = 0;
@@ -62,7 +71,8 @@ class LoopMeter {
     }
     const auto now = std::chrono::steady_clock::now();
     if (const double period = std::chrono::duration<double>(now - since_).count(); period >= 1) {
-      busy_ = (seconds - std::exchange(seconds_before_, seconds)) / period;
+      const double worked = seconds - std::chrono::duration<double>(polled()).count();
+      busy_ = std::max(worked - std::exchange(worked_before_, worked), 0.0) / period;
       since_ = now;
       if (report_ != nullptr && saturation_.AddPeriod(busy_, period)) report_();
     }
@@ -75,11 +85,12 @@ class LoopMeter {
     timespec used = {};
   };
 
+  std::atomic<std::chrono::nanoseconds> polled_{};
   std::mutex mutex_;
   std::vector<Thread> threads_ ABSL_GUARDED_BY(mutex_);
   std::chrono::steady_clock::time_point since_ ABSL_GUARDED_BY(mutex_) =
       std::chrono::steady_clock::now();
-  double seconds_before_ ABSL_GUARDED_BY(mutex_) = 0;  // at since_
+  double worked_before_ ABSL_GUARDED_BY(mutex_) = 0;  // seconds, at since_
   double busy_ ABSL_GUARDED_BY(mutex_) = 0;
   Saturation saturation_ ABSL_GUARDED_BY(mutex_);
   std::function<void()> report_ ABSL_GUARDED_BY(mutex_);

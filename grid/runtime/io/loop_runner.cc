@@ -1,8 +1,10 @@
 #include "grid/runtime/io/loop_runner.h"
 
+#include <sched.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <system_error>
 #include <utility>
 
@@ -15,6 +17,28 @@ namespace {
 constexpr Duration kAtOnce{1};
 
 bool IsAway(uint64_t trips) { return trips % 2 == 1; }
+
+// In a longer round of polling, another thread has had the core for the rest of the time.
+constexpr Duration kLongestPollRound = std::chrono::microseconds(10);
+
+struct PollResult {
+  bool found = false;
+  TimePoint end;  // when the last poll began, so without the time of the events
+};
+
+// Polls until it has run events, or `budget` has passed since `begin`. `pause` runs before each poll.
+template <typename Pause>
+PollResult PollForEvents(boost::asio::io_context& io, TimePoint begin, Duration budget,
+                         LoopMeter& meter, Pause pause) {
+  PollResult result{.end = begin};
+  while (!result.found && !io.stopped() && result.end - begin < budget) {
+    pause();
+    const TimePoint now = std::chrono::steady_clock::now();
+    meter.AddPolling(std::min(now - std::exchange(result.end, now), kLongestPollRound));
+    result.found = io.poll() > 0;
+  }
+  return result;
+}
 
 }  // namespace
 
@@ -89,7 +113,28 @@ bool LoopRunner::RunLoop() {
     io_.restart();
     runs_.store(runs() + 1, std::memory_order_relaxed);
     if (stopping_) return false;
-    RunPolling(io_, poll_budget_, poll_history_);
+    poll_trial_.polls() ? RunAwake() : RunPolling(io_, poll_budget_, poll_history_, meter_);
+  }
+}
+
+void LoopRunner::CountRead(uint64_t messages) {
+  if (poll_budget_.count() != 0) return;
+  const bool polled = poll_trial_.polls();
+  poll_trial_.AddRead(messages);
+  poll_trial_.Advance(std::chrono::steady_clock::now());
+  if (poll_trial_.polls() && !polled) io_.stop();  // RunLoop goes on with RunAwake
+}
+
+void LoopRunner::RunAwake() {
+  // The thread that makes the next call may wait for this core.
+  const auto yield = [this] {
+    const TimePoint begin = std::chrono::steady_clock::now();
+    sched_yield();
+    poll_trial_.AddYield(begin, std::chrono::steady_clock::now());
+  };
+  while (poll_trial_.polls() && !io_.stopped()) {
+    const TimePoint begin = std::chrono::steady_clock::now();
+    if (!PollForEvents(io_, begin, PollTrial::kBudget, meter_, yield).found) io_.run_one();
   }
 }
 
@@ -140,23 +185,16 @@ bool LoopRunner::AwaitTakeOver() {
   return false;
 }
 
-void RunPolling(boost::asio::io_context& io, std::chrono::microseconds budget,
-                PollHistory& history) {
-  using Clock = PollHistory::Clock;
+void RunPolling(boost::asio::io_context& io, std::chrono::microseconds budget, PollHistory& history,
+                LoopMeter& meter) {
   if (budget.count() == 0) {
     io.run();
     return;
   }
   while (!io.stopped()) {
-    const Clock::time_point begin = Clock::now();
+    const TimePoint begin = std::chrono::steady_clock::now();
     if (history.ShouldPoll(begin)) {
-      // Not the time that its handlers take: until the poll that found something began.
-      Clock::time_point end = begin;
-      bool found = io.poll() > 0;
-      while (!found && !io.stopped() && end - begin < budget) {
-        end = Clock::now();
-        found = io.poll() > 0;
-      }
+      const auto [found, end] = PollForEvents(io, begin, budget, meter, [] {});
       if (found) {
         history.Found(begin, end);
         continue;

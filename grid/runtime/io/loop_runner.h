@@ -29,6 +29,7 @@
 
 #include "grid/base/clock.h"
 #include "grid/runtime/io/loop_meter.h"
+#include "grid/runtime/io/poll_trial.h"
 #include "handlers/blocking_call.h"
 
 namespace grid {
@@ -83,12 +84,14 @@ class PollHistory {
 // finds something or not. So a thread with nothing to do, or with a request every millisecond,
 // blocks.
 //
-// Returns when the io_context is stopped or out of work. `budget` 0: without polling.
-void RunPolling(boost::asio::io_context& io, std::chrono::microseconds budget,
-                PollHistory& history);
+// Returns when the io_context is stopped or out of work. `budget` 0: without polling. `meter` gets the
+// time of the polls.
+void RunPolling(boost::asio::io_context& io, std::chrono::microseconds budget, PollHistory& history,
+                LoopMeter& meter);
 inline void RunPolling(boost::asio::io_context& io, std::chrono::microseconds budget) {
   PollHistory history;
-  RunPolling(io, budget, history);
+  LoopMeter meter;
+  RunPolling(io, budget, history, meter);
 }
 
 class LoopRunner final : private BlockingTurns {
@@ -121,6 +124,9 @@ class LoopRunner final : private BlockingTurns {
   // Only after CanLeave. Runs `work` outside io_context::run, once the present handler has returned.
   void Leave(Work& work);
 
+  // On the loop, after each read of a connection. The rate of messages shows whether polling pays.
+  void CountRead(uint64_t messages);
+
   // Any thread. Makes the loop count a run once its present event is over, ahead of all that wait.
   void Probe() { io_.stop(); }
   uint64_t runs() const { return runs_.load(std::memory_order_relaxed); }
@@ -134,6 +140,8 @@ class LoopRunner final : private BlockingTurns {
   void Serve(bool has_loop);
   // False: the runner stops. Otherwise the other thread has taken the loop.
   bool RunLoop();
+  // Returns when the io_context is stopped, or the trial has ended its polling.
+  void RunAwake();
   // False: the other thread has taken the loop.
   bool RunWork();
   // False: the runner stops. Otherwise this thread has taken the loop.
@@ -156,7 +164,8 @@ class LoopRunner final : private BlockingTurns {
   std::atomic<int> thread_id_{0};
 
   // Of the thread that has the loop.
-  PollHistory poll_history_;
+  PollHistory poll_history_;  // with a poll_budget_
+  PollTrial poll_trial_;      // without one
   Work* work_ = nullptr;
   bool needs_standby_ = true;  // its creation has not been tried
   // Of the thread that leaves it.

@@ -10,6 +10,7 @@
 #include "grid/base/prefetch.h"
 #include "grid/base/text.h"
 #include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/io/loop_runner.h"
 #include "grid/runtime/io/pool_trimmer.h"
 #include "grid/runtime/link/running_call.h"
 #include "grid/runtime/link/stream_end.h"
@@ -108,6 +109,7 @@ Link::Link(const LinkConfig& config, internal::ManagerContext& context, IoLoop& 
       context_(context),
       dispatcher_(context.dispatchers.empty() ? nullptr : context.dispatchers[loop.index()].get()),
       loop_(loop),
+      runner_(context.options.io_contexts.empty() ? &context.loops->runner(loop.index()) : nullptr),
       caller_(std::move(caller)),
       has_interceptors_(!context.server_interceptors.empty()),
       owner_(std::move(owner)),
@@ -216,6 +218,10 @@ void Link::OnPlacedMessage(BytesView head, BytesView tail) {
 }
 
 void Link::OnReadEnd() {
+  if (runner_ != nullptr) {
+    const uint64_t messages = counters_.messages_in.Get();
+    runner_->CountRead(messages - std::exchange(messages_reported_, messages));
+  }
   if (in_event_) return EndEvent(/*last=*/true);
   bulk_input_at_.store(Now(), std::memory_order_relaxed);  // the bytes have completed no message
 }

@@ -250,6 +250,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   internal::ManagerContext& context_;
   Dispatcher* const dispatcher_;  // of this loop; null: calls go straight to the pool
   IoLoop& loop_;
+  LoopRunner* const runner_;  // of loop_; null if the program runs it
   const Caller caller_;
   const bool has_interceptors_;
   const std::shared_ptr<LinkOwner> owner_;
@@ -258,6 +259,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   std::shared_ptr<Link> self_;  // from Start until the transport is closed
 
   SessionCounters counters_;
+  uint64_t messages_reported_ = 0;  // to runner_
   Session session_;
   WorkerResponses worker_responses_;
   HeldCalls held_;

@@ -269,11 +269,11 @@ TEST(SaturatedLoopTest, ShortPeaksAreNotLogged) {
   }
 }
 
-TEST(SaturatedLoopTest, CountsOnlyWithoutPolling) {
+TEST(SaturatedLoopTest, CountsWithAndWithoutPolling) {
   const std::vector<IoThreadStats> threads = {{.busy = 0.89}, {.busy = 0.9}, {.busy = 1}};
   const IoLoops sleeping(3), polling(3, std::chrono::microseconds(50));
   EXPECT_EQ(sleeping.CountSaturated(threads), 2u);
-  EXPECT_EQ(polling.CountSaturated(threads), 0u);
+  EXPECT_EQ(polling.CountSaturated(threads), 2u);
   EXPECT_THAT(sleeping.SaturationWarning(), HasSubstr("raise io_threads (--io-threads) from 3"));
 }
 
