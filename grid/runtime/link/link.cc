@@ -624,6 +624,7 @@ void Link::CancelCall(CallCancellation& cancellation) {
 }
 
 void Link::OnReply(PendingCall* call, BytesView payload) {
+  pace_.OnResponse(payload.size());
   Buffer whole = session_.TakePayload();
   ReplyHandler::Of(call).Reply(loop_.io(), pool(),
                                whole.is_nil() ? PayloadRef(payload) : PayloadRef(std::move(whole)));

@@ -35,6 +35,7 @@
 #include "grid/runtime/io/activity.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/link/call_cancellation.h"
+#include "grid/runtime/link/caller_pace.h"
 #include "grid/runtime/link/held_calls.h"
 #include "grid/runtime/link/link_owner.h"
 #include "grid/runtime/link/manager_context.h"
@@ -114,7 +115,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   void PostFunction(absl::AnyInvocable<void()> function);
 
   // Any thread but the loop's. Each writes a small message on this thread if no other call is in flight
-  // in its direction, and runs no code of the program. False: nothing was done.
+  // in its direction, or the caller is slow. They run no code of the program. False: nothing was done.
   //
   // As StartCall, for a payload that is compressed already. Takes `handler` only if it returns true.
   bool TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
@@ -216,8 +217,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   // Every way from the loop into the session, or to `writing_` and the timers, passes this.
   void Hold() { loop_.lock().Hold(); }
   // link_direct.cc
-  std::unique_lock<LoopLock> LockIfQuiet(const Counter& in_flight, uint64_t own,
-                                         PayloadRef payload) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  std::unique_lock<LoopLock> LockIfQuiet(PayloadRef payload) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   void WriteDirectly(std::unique_lock<LoopLock> lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   bool NeedsEvent() const;
   void AfterDirectWrite(bool written);
@@ -297,6 +297,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   uint64_t stall_progress_ = 0;
   TimePoint stall_since_;
   std::atomic<bool> stalled_{false};
+  CallerPace pace_;
   std::atomic<DrainScope> peer_drain_{config_.peer_drain};
   std::atomic<bool> asked_to_stay_{false};
   std::atomic<TimePoint> bulk_input_at_{};

@@ -3,7 +3,8 @@
 // If no other call is in flight, the message would be alone in its batch, and waking the I/O thread
 // for it only costs time. So the thread takes the loop's lock, if that is free, and queues the message
 // in the session. It releases the lock before the system call, during which it is likely to be
-// preempted. Meanwhile the link has a write in progress like any other.
+// preempted. Meanwhile the link has a write in progress like any other. A caller that is slow with
+// large responses does the same beside other calls, so that the peer need not wait (caller_pace.h).
 //
 // An attachment's `release` may start calls, or take a mutex that the caller holds. So the I/O thread
 // runs that of a request after the write, and the handler's thread that of a response, without the lock.
@@ -29,13 +30,9 @@ bool FitsDirectWrite(PayloadRef payload) {
 
 }  // namespace
 
-// `in_flight`: the calls in the message's direction, of which `own` are the caller's.
-std::unique_lock<LoopLock> Link::LockIfQuiet(const Counter& in_flight, uint64_t own,
-                                             PayloadRef payload) {
+std::unique_lock<LoopLock> Link::LockIfQuiet(PayloadRef payload) {
   // Tasks in the queue may be earlier calls of this thread.
-  if (!writes_directly_ || !tasks_.empty() || in_flight.Get() != own || !FitsDirectWrite(payload)) {
-    return {};
-  }
+  if (!writes_directly_ || !tasks_.empty() || !FitsDirectWrite(payload)) return {};
   std::unique_lock lock(loop_.lock(), std::try_to_lock);
   if (!lock || down_ || writing_ || session_end_.has_value() || !session_.IsQuiet()) return {};
   return lock;
@@ -43,7 +40,10 @@ std::unique_lock<LoopLock> Link::LockIfQuiet(const Counter& in_flight, uint64_t 
 
 bool Link::TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
                            CallCancellation* cancellation) {
-  std::unique_lock<LoopLock> lock = LockIfQuiet(counters_.outgoing_requests, 0, args.payload);
+  const bool paced = pace_.has_large_responses();
+  const bool slow = paced && pace_.OnCall(context_.clock->Now());
+  if (counters_.outgoing_requests.Get() != 0 && !slow) return false;
+  std::unique_lock<LoopLock> lock = LockIfQuiet(args.payload);
   if (!lock || (cancellation != nullptr && cancellation->cancelled())) return false;
   PendingCall* const call = handler.Release();
   const absl::StatusOr<uint64_t> started = session_.StartCall(args, call, context_.clock->Now());
@@ -56,13 +56,15 @@ bool Link::TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
   }
   if (cancellation != nullptr) cancellation->mux_id = *started;
   WriteDirectly(std::move(lock));
+  if (paced) pace_.OnWritten(context_.clock->Now());
   return true;
 }
 
 bool Link::TryAnswerDirectly(const InboundRequest& request, RunningRequest& running,
                              const Buffer& payload, const Compressed& compressed,
                              MetadataView metadata) {
-  std::unique_lock<LoopLock> lock = LockIfQuiet(counters_.incoming_requests, 1, payload);
+  if (counters_.incoming_requests.Get() != 1) return false;
+  std::unique_lock<LoopLock> lock = LockIfQuiet(payload);
   // The end of a watched call runs the watcher's callback.
   if (!lock || running.mux->counted.watched != nullptr) return false;
   // Only the running call keeps a link alive that goes down.

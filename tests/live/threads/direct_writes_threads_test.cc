@@ -13,6 +13,9 @@
 #include <thread>
 #include <vector>
 
+#include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/link/caller_pace.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "grid/with_timeout.h"
 #include "handlers/stream_handler.h"
 #include "tests/live/default_pair.h"
@@ -101,6 +104,32 @@ TEST_F(DirectWritesThreads, BlockingCallersGetTheirOwnResponses) {
   EXPECT_EQ(stats.total.outgoing_requests, 0u);
   ASSERT_EQ(stats.called.size(), 1u);
   EXPECT_EQ(stats.called[0].calls, 6'010u);
+}
+
+TEST_F(DirectWritesThreads, AfterALargeResponseARequestDoesNotWaitForTheIoThread) {
+  Start();
+  const auto call_silent = [&] {
+    pair_->peer.Request(kSilent, BytesView(), {}, [](const absl::StatusOr<Buffer>&) {});
+  };
+  call_silent();  // stays in flight
+  IoLoop& loop = internal::CoreAccess::Of(*pair_->client)->context().loops->at(0);
+  const std::string large(CallerPace::kLargeResponseBytes, 'x');
+  // Repeat it, because the loop keeps its lock after the event of a timer.
+  EXPECT_TRUE(WaitFor([&] {
+    EXPECT_EQ(kText.CallBlocking(pair_->peer, large).value_or("failed"), large);
+    std::atomic<bool> blocked{false};
+    std::promise<void> release;
+    loop.Post([&blocked, released = release.get_future()] {
+      blocked = true;
+      released.wait();
+    });
+    EXPECT_TRUE(WaitFor([&] { return blocked.load(); }));
+    const uint64_t writes = pair_->peer.Stats().writes;
+    call_silent();
+    const bool written = pair_->peer.Stats().writes > writes;
+    release.set_value();
+    return written;
+  }));
 }
 
 TEST_F(DirectWritesThreads, DeadlineFiresThoughTheIoThreadSleepsUntilTheNextPing) {
