@@ -73,6 +73,8 @@ grid_program(bench_file SOURCES e2e/grid_file.cc LINK bench_common)
 grid_precompile(bench_file program)
 grid_program(bench_grid_uploads SOURCES e2e/grid_uploads.cc LINK bench_common)
 grid_precompile(bench_grid_uploads program)
+grid_program(bench_http SOURCES e2e/grid_http.cc LINK bench_common)
+grid_precompile(bench_http program)
 
 # The library in one process.
 grid_program(

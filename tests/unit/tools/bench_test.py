@@ -147,6 +147,20 @@ class BenchTest(unittest.TestCase):
         self.assertIn("note: not built: bench_default of the release", out)
         self.assertEqual(self.cells(out, "rate vs release")[-1], "not measured")
 
+    def test_programs_run_without_pacing_where_a_namespace_is_allowed(self) -> None:
+        setting = pathlib.Path("/proc/sys/net/ipv4/tcp_congestion_control")
+        of_host = setting.read_text()
+        self.program("bench_tcp")
+        program = self.folder / "bin" / "bench_tcp"
+        program.write_text(program.read_text().replace("\n", f"\ncat {setting} >>{self.folder}/seen\n", 1))
+        output = self.bench("--only", "echo 512 B P=64, tcp", "--repetitions", "1").stdout
+        allowed = subprocess.run(["unshare", "-n", "true"], capture_output=True, check=False).returncode == 0
+        expected = "reno" if allowed else of_host.strip()
+        self.assertEqual(set(self.lines("seen")), {expected})
+        self.assertIn(f" {expected};", output)
+        self.assertEqual("the host's congestion control" in output, not allowed)
+        self.assertEqual(setting.read_text(), of_host)
+
     def test_system_calls_are_counted_outside_the_timed_rounds(self):
         self.program("bench_default", {"client_switches": 1000, "server_switches": 2000},
                      {"rps": 1, "client_system_calls": 4000, "server_system_calls": 5000})
@@ -194,6 +208,13 @@ class BenchTest(unittest.TestCase):
             out = self.bench("--quick", "--only", load, "--repetitions", "1", "--no-counts").stdout
             self.assertEqual(self.cells(out, "server CPU vs release")[3:], ["0.750", "<= × 1.1", "pass"])
         self.assertEqual(["--many-connections" in run for run in self.lines("runs")], [True, True, False, False])
+
+    def test_tradeoffs_judge_the_costs_of_a_steady_rate(self) -> None:
+        self.program("bench_default", {"server_cpu_s": 0.02, "p99_us": 110})
+        self.released({"server_cpu_s": 0.01, "p99_us": 100})
+        out = self.bench("--tradeoffs", "--only", "20k/s", "--repetitions", "1", status=1).stdout
+        self.assertEqual(self.cells(out, "server CPU vs release")[-1], "FAIL")
+        self.assertEqual(self.cells(out, "p99 vs release")[-1], "pass")
 
     def test_small_attachment_must_be_nearly_as_fast_as_a_string(self) -> None:
         self.program("bench_default", {"p50_us": 50}, {"p50_us": 65})

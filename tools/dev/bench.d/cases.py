@@ -22,6 +22,10 @@ EACH_WAY = Figure("MB/s in each direction", "mb_per_s")
 ONE_WAY = Figure("MB/s in one direction", "mb_per_s")
 SMALL_P99 = Figure("p99, µs", "small_p99_us", "p99", less_is_better=True)
 SERVER_CPU = Figure("server CPU per call, µs", "server_cpu_us", "server CPU", less_is_better=True)
+CLIENT_CPU = Figure("client CPU per call, µs", "client_cpu_us", "client CPU", less_is_better=True)
+P99 = Figure("p99, µs", "p99_us", "p99", less_is_better=True)
+SMALL_RATE = Figure("small calls", "small_requests", "rate of small calls")
+WAKE_UPS = Figure("thread switches of the server", "server_switches", "wake-ups", less_is_better=True)
 SENDER_CPU = Figure("MB per CPU second of the sender", "mb_per_server_cpu_s", "bytes per CPU second")
 
 
@@ -118,6 +122,17 @@ FASTER_LISTINGS = {"`Reused` at both ends": REUSED_LISTING,
                    "jemalloc at both ends": loads.with_jemalloc(LISTING),
                    "`SharedResponse`": loads.with_shared_response(LISTING)}
 
+# The loads that gain by polling and by early requests, and those that could pay for them.
+GAINS = [(RATE, case) for case in (echo(GRID, 1), echo(BLOCKING.with_tls(), 1), echo(GRID, 1, 64 * KIB),
+                                   echo(GRID, 16), LISTING, REUSED_LISTING)]
+COSTS = [*((figure, loads.open_loop(GRID, rate)) for rate in (300, 10_000, 20_000) for figure in (SERVER_CPU, P99)),
+         *((RATE, case) for case in (CONNECTIONS.grid, echo(GRID, 256), echo(GRID, 64, 8 * KIB), loads.mixed())),
+         (SMALL_RATE, loads.mixed()),
+         *((RATE, loads.on_busy_cores(case)) for case in (echo(GRID, 1), echo(GRID, 16), LISTING)),
+         (CLIENT_CPU, loads.far_away(echo(GRID, 1))),
+         (WAKE_UPS, loads.idle())]
+HTTP_CASES = [loads.HTTP_TEXT, loads.HTTP_STREAM]
+
 SHAPES = ("listing", "request", "object", "log", "integers", "doubles")
 
 
@@ -158,6 +173,10 @@ def beside_release(found: list[Case]) -> list[Case]:
     return [each for case in found for each in (case, of_release(case))]
 
 
+def tradeoff_cases() -> list[Case]:
+    return beside_release(unique([case for _, case in GAINS + COSTS]))
+
+
 def overload_cases() -> list[Case]:
     return [*(loads.overload(system, times) for times in loads.OFFERED for system in loads.OVERLOADED),
             *map(loads.after_burst, loads.OVERLOADED)]
@@ -179,6 +198,7 @@ def further_cases(echoes: list[tuple[int, int]], names: tuple[int, ...] = (1_000
     found += [loads.many_topics(system) for system in (TOPIC, *loads.TOPIC_PEERS)]
     found += [loads.ask(system, p) for p in ASKS_IN_FLIGHT for system in (ACTOR, CAF)]
     found += [*REPLICA_READS, *LARGE_UPLOADS.values(), *SMALL_UPLOADS.values(), loads.dispatch(1), loads.dispatch(2)]
+    found += beside_release(HTTP_CASES)
     found += [loads.threads(1, 1), loads.threads(2, 4), loads.CIPHER, loads.IDLE_STREAMS, loads.IDLE_CONNECTIONS]
     return unique([*found, *overload_cases(), *beside_release([loads.node_echo(), loads.node_large_echo()])])
 
@@ -192,7 +212,8 @@ def smoke_cases() -> list[Case]:
     found += [file_copy(system, direction, 4 * MIB) for direction in ("get", "put")
               for system in ("grid", "grid unchecked", "tcp")]
     found += [*(loads.overload(system, 2) for system in loads.OVERLOADED), loads.replica_reads(True, False),
-              put(BESIDE_SMALL), loads.with_shared_response(LISTING)]
+              put(BESIDE_SMALL), loads.with_shared_response(LISTING), loads.far_away(echo(GRID, 1)),
+              loads.on_busy_cores(echo(GRID, 1))]
     return unique([dataclasses.replace(case, timing=None) for case in found])
 
 

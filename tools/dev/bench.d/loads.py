@@ -40,6 +40,7 @@ WORKER = System("grid worker", "bench_grid", ("--handler", "worker"), (EMBEDDED,
 ACTOR = System("grid actor", "bench_grid", ("--handler", "actor"),
                (EMBEDDED, "actors on the I/O thread", "large mailbox"))
 TOPIC = System("grid topic", "bench_grid_topics_sends")
+HTTP = System("grid", "bench_http")
 GRID_OVERLOAD = System("grid", "bench_grid_overload")
 
 RAW_TCP = System("raw tcp", "bench_raw_tcp", options=("TCP_NODELAY",))
@@ -79,6 +80,8 @@ class Case:
     server: str = ""  # the program that serves, if it is another one
     released: bool = False  # the programs are those of the last release; with a `client`, those of --release
     preload: str = ""  # the name of a library for the LD_PRELOAD of both ends
+    distance: str = ""  # the time that a relay adds to each round trip
+    busy_cores: bool = False  # a busy thread runs on the core of each side
     cost: str = ""  # the key of a figure that codec_costs.py measures once, outside the rounds
 
     @property
@@ -192,6 +195,30 @@ def open_loop(system: System, rate: int) -> Case:
     case = echo(system, 256)
     offered = f"{rate // 1000}k" if rate % 1000 == 0 else str(rate)
     return dataclasses.replace(case, load=f"open loop 512 B {offered}/s", run=(*case.run, "--rate", str(rate)))
+
+
+def idle() -> Case:
+    """The connection's only call is made in the warm-up."""
+    case = echo(GRID, 1)
+    return dataclasses.replace(case, load="idle node", run=(*case.run, "--rate", "0.01"), timing=("250ms", "2s"))
+
+
+def mixed(inflight: int = 8) -> Case:
+    """Listings, and on their connection one small blocking call after another."""
+    case = listing(GRID, inflight)
+    return dataclasses.replace(case, load=f"{case.load} and small calls", run=(*case.run, "--small-calls-every", "1us"))
+
+
+def far_away(case: Case) -> Case:
+    return dataclasses.replace(case, load=f"{case.load}, 1 ms away", distance="1ms")
+
+
+def on_busy_cores(case: Case) -> Case:
+    return dataclasses.replace(case, load=f"{case.load}, busy cores", busy_cores=True)
+
+
+HTTP_TEXT = dataclasses.replace(calls(HTTP, "echo", 1, 2 * MIB), load="HTTP echo 2 MiB")
+HTTP_STREAM = dataclasses.replace(items(HTTP, "oneway"), load="HTTP stream of 200 B items")
 
 
 def stream(system: System, mode: str, size: int) -> Case:

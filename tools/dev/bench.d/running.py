@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import IO
 
+import surroundings
 from loads import Case, Words
 from results import Report
 
@@ -198,6 +199,10 @@ def measure_with(case: Case, settings: Settings, tls: tuple[str, ...]) -> Report
         pids = [stack.enter_context(serving([*settings.wrapper, *server_command(case, folder, port + i), *serve],
                                             server_cores))
                 for i in range(case.ports)]
+        if case.distance:
+            port = stack.enter_context(surroundings.distant(port, seconds(case.distance), server_cores))
+        if case.busy_cores:
+            stack.enter_context(surroundings.busy(settings.cores[0:2] or sorted(os.sched_getaffinity(0))))
         command = [*settings.wrapper, *client_command(case, folder, port, pids), *arguments]
         report = run_client(command, client_cores, limit)
     missing = {"rps", "p50_us", "requests", "errors", "client_cpu_s"} - report.keys()

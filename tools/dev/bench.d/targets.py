@@ -38,10 +38,9 @@ NOISE = 0.1
 INSTRUCTION_NOISE = 0.01
 
 
-def no_worse_than_release(row: cases.Row) -> Target:
-    figure = row.figure
-    bound = 1 + NOISE if figure.less_is_better else 1 - NOISE
-    return Target(f"{figure.noun} vs release", row.grid, of_release(row.grid), figure.key, bound,
+def no_worse_than_release(figure: cases.Figure, case: Case, margin: float = NOISE) -> Target:
+    bound = 1 + margin if figure.less_is_better else 1 - margin
+    return Target(f"{figure.noun} vs release", case, of_release(case), figure.key, bound,
                   at_least=not figure.less_is_better)
 
 
@@ -57,8 +56,11 @@ HEADLINE = [
     Target("instructions vs release", echo(GRID, 1), of_release(echo(GRID, 1)), "instructions_per_call",
            1 + INSTRUCTION_NOISE, at_least=False),
     Target("client's allocations", cases.REUSED_LISTING, None, "client_allocations_per_call", 10, at_least=False),
-    *map(no_worse_than_release, cases.HEADLINE),
+    *(no_worse_than_release(row.figure, row.grid) for row in cases.HEADLINE),
 ]
+
+TRADEOFFS = [*(no_worse_than_release(*gain) for gain in cases.GAINS),
+             *(no_worse_than_release(*cost, margin=0.15) for cost in cases.COSTS)]
 
 
 def upload_targets() -> list[Target]:
@@ -90,6 +92,7 @@ FURTHER = [
     Target("p99 of all calls vs no burst", loads.after_burst(GRID_OVERLOAD), overload(GRID_OVERLOAD, loads.OFFERED[0]),
            "p99_all_us", 2, at_least=False),
     *upload_targets(),
+    *(no_worse_than_release(cases.SERVER_CPU, case) for case in cases.HTTP_CASES),
     Target("bytes, both ends", loads.IDLE_STREAMS, None, "bytes_per_stream", 4 * KIB, at_least=False),
     # The dialling ends have a manager each, which is no part of a connection.
     Target("bytes, accepting end", loads.IDLE_CONNECTIONS, None, "bytes_per_accepting_end", 64 * KIB, at_least=False),
