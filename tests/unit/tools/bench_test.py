@@ -479,7 +479,7 @@ class Documents(unittest.TestCase):
                               text=True, check=True).stdout
 
     def commands(self):
-        for name in ("README.md", PAGE):
+        for name in ("README.md", "bench/README.md"):
             text = (ROOT / name).read_text(encoding="utf-8")
             for block in re.findall(r"```sh\n(.*?)```", text, re.DOTALL):
                 for line in block.splitlines():
@@ -488,7 +488,7 @@ class Documents(unittest.TestCase):
 
     def test_command_lines_are_understood(self):
         shown = list(self.commands())
-        self.assertEqual({name for name, _ in shown}, {"README.md", PAGE})
+        self.assertEqual({name for name, _ in shown}, {"README.md", "bench/README.md"})
         for _, command in shown:
             result = subprocess.run([sys.executable, str(BENCH), *command[1:], "--list"], cwd=ROOT,
                                     capture_output=True, text=True, check=False)
