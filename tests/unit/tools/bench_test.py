@@ -169,6 +169,13 @@ class BenchTest(unittest.TestCase):
         row = self.cells(out[out.index("system calls"):], "put 1 MiB")
         self.assertEqual((row[2], row[-2:]), ("1.00 k/s", ["9.00", "3.00"]))
 
+    def test_peer_is_not_ahead_if_the_range_includes_1(self) -> None:
+        self.program("bench_default")
+        self.program("bench_zmq", {"rps": 2000}, {"rps": 500}, {"rps": 2000})
+        page = self.page()
+        self.bench("--quick", "--only", "64 KiB", "--repetitions", "3", "--markdown", str(page))
+        self.assertIn("- ZeroMQ is ahead in no row.", page.read_text())
+
     def test_headline_page_says_where_a_peer_is_ahead(self):
         self.program("bench_default")
         self.program("bench_zmq", {"rps": 2000})
