@@ -41,8 +41,8 @@ constexpr size_t kMostClients = 200;
 constexpr size_t kMostNames = 2'000;
 constexpr seconds kPatience{3};  // for the names, and for the first figures
 constexpr int kMaxResolving = 8;
-// A search reads all names from the directory's leader. Reuse them for a time that grows with that
-// work, so that open consoles do not keep the leader busy: 5 s for 100,000 names.
+// A search reads all names from the directory's leader. Reuse them while a user types, for a time that
+// grows with that work: 5 s for 100,000 names.
 constexpr std::chrono::microseconds kReusePerName{50};
 // In one event, of which there may be ten a second; and after how many without a call one is sent anyway, so
 // that a reader who has gone is noticed.
@@ -232,7 +232,7 @@ asio::awaitable<Page> Console::Names(const PageRequest& request) {
     co_return later;
   }
   const std::string search = absl::AsciiStrToLower(request.Text("search"));
-  if (names_.complete && !names_.stale &&
+  if (request.Text("reuse") == "1" && names_.complete && !names_.stale &&
       RealClock()->Now() < names_at_ + kReusePerName * std::ssize(names_.entries))
     co_return NamesPage(search);
   if (resolving_ == kMaxResolving) {

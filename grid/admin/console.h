@@ -48,7 +48,7 @@ class Console {
   // {"names", "complete"}: as `gridctl names --json`, the first 2,000 that contain the query's `search`
   // in any case. "matches" and "total" count those and all names. "age_ms" is the age of the list, and
   // "stale" says that it is older still, because the directory is unreachable. While "rebuilding", members
-  // still re-register their names.
+  // still re-register their names. With reuse=1, the list may be that of a recent request.
   boost::asio::awaitable<Page> Names(const PageRequest& request);
   // Calls as they end, each as `gridctl trace --json`, in lists of up to 50 and with how many were left out:
   // events {"calls", "missed", "problems"}. The query: handler=N, errors=1, slower_us=N.

@@ -51,7 +51,7 @@ async function refresh() {
     } else {
       accept(JSON.parse(text));
       stale = false;
-      if (cluster.directory && Date.now() >= namesDue) refreshNames();  // without a directory, that is a 404
+      if (cluster.directory && !document.hidden && Date.now() >= namesDue) refreshNames();  // without a directory, that is a 404
     }
     show();
   } catch (thrown) {

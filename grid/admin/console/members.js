@@ -49,7 +49,7 @@ function showMembers() {
     ["CPU", member => share(loadOf(member).processor)],
     ["memory", member => share(loadOf(member).memory), "wide"],
     ["traffic/s", member => bytes(loadOf(member).bytes), "wide"],
-    ["actors", member => number(loadOf(member).actors), "wide"],
+    ["actors", member => number(loadOf(member).actors)],
   ].filter(([, cell]) => cluster.members.some(member => cell(member) !== "–"));
   const rows = [...cluster.members].sort((a, b) => urgencyOf(b) - urgencyOf(a)).map(member => row(member.name, [
     make("td", {class: "wraps", title: member.name}, make("span", {class: toneOf(member)}, make("span", {class: "dot"})), host(member.name),

@@ -10,15 +10,15 @@ const kindsAt = new Map();  // the kinds that each member has last reported
 const searchText = () => $("search").value.trim();
 
 // Sends one request at a time, and another if the search has changed meanwhile.
-async function refreshNames() {
+async function refreshNames({reuse = false} = {}) {
   if (namesDue === Infinity) return;
   namesDue = Infinity;
   const search = searchText(), began = Date.now();
-  const {text, error} = await request(`names.json?search=${encodeURIComponent(search)}`, 10, {headers: pageHeaders()});
+  const {text, error} = await request(`names.json?search=${encodeURIComponent(search)}&reuse=${Number(reuse)}`, 10, {headers: pageHeaders()});
   const found = error ? null : JSON.parse(text);
-  // Pause after a slow failure, because the directory may be overloaded.
-  namesDue = error || found.stale ? Date.now() + Math.min(10000, 3 * (Date.now() - began)) : 0;
-  if (search !== searchText()) return refreshNames();
+  // Pause after a slow failure or a long list, because the leader reads all names for each request.
+  namesDue = Date.now() + (error || found.stale ? Math.min(10000, 3 * (Date.now() - began)) : found.total / 2);
+  if (search !== searchText()) return refreshNames({reuse: true});
   if (names?.search !== search) {
     names = null;
     opened.clear();
@@ -91,4 +91,4 @@ function showNames() {
   update($("names"), ...contents(treeOf(names.names), ""));
 }
 
-$("search").oninput = refreshNames;
+$("search").oninput = () => refreshNames({reuse: true});

@@ -737,6 +737,14 @@ TEST_F(MountedConsoleTest, FindsOneNameAmongThousands) {
             "$('names').innerText.includes('4711-eu')"));
   browser_.Type("<b>&%\u00e9");
   EXPECT_TRUE(Until("$('names').innerText === 'No name matches.'"));
+  const std::string matches =
+      "fetch('names.json?search=late/1').then(got => got.json()).then(all => all.matches)";
+  EXPECT_EQ(browser_.Evaluate(matches), 0);
+  const auto late = node_.directory()
+                        .Register(*Name::Parse("shop/late/1"), Holding::kExclusive, {}, kLimit,
+                                  boost::asio::use_future)
+                        .get();
+  EXPECT_EQ(browser_.Evaluate(matches), 1);
   EXPECT_THAT(browser_.errors(), IsEmpty());
 }
 
