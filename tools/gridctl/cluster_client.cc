@@ -17,7 +17,11 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/base/log.h"
+#include "grid/directory/directory_client.h"
 #include "grid/directory/etcd_directory.h"
+#include "grid/directory/internal/client/hosted_backend.h"
+#include "grid/directory/internal/election/following_backend.h"
+#include "grid/directory/internal/peer_access.h"
 #include "grid/membership/internal/directory_member.h"
 #include "grid/node/directory_choice.h"
 #include "grid/node/manager_options.h"
@@ -82,17 +86,22 @@ absl::Status CheckClusterFlags(const ClientFlags& flags, ClientUse use) {
   return absl::OkStatus();
 }
 
-// A client Node holds no names, so a supervisor's locks need a directory session of their own.
-absl::StatusOr<std::unique_ptr<Directory>> OpenForLocks(Client& client,
-                                                        internal::DirectoryChoice choice,
-                                                        DirectoryOptions options) {
-  options.member = client.manager().local();
-  auto opened = internal::OpenDirectory(
-      client.manager(), std::move(choice),
-      {.directory = std::move(options),
-       .voters = [remote = client.remote()] { return std::vector{remote}; }});
-  if (!opened.ok()) return opened.status();
-  return std::move(opened->directory);
+// Opens a directory apart from the node's. It connects only to etcd, or to the remote and the leader.
+// `client` may be null with etcd.
+absl::StatusOr<std::unique_ptr<Directory>> OpenOwnDirectory(Client* client,
+                                                            internal::DirectoryChoice choice,
+                                                            DirectoryOptions options) {
+  options.member = client != nullptr ? client->manager().local() : "gridctl";
+  if (client == nullptr || client->remote().empty())
+    return MakeEtcdDirectory(std::move(choice.etcd), std::move(options));
+  const internal::PeerAccess peers(client->manager());
+  auto backend = std::make_unique<internal::FollowingBackend>(
+      *options.io, peers.clock(), [remote = client->remote()] { return std::vector{remote}; },
+      [peers, &io = *options.io](const std::string& host) {
+        peers.AddPeer(host).IgnoreError();  // it may be a peer already
+        return internal::MakeBackendOf([peers, host] { return peers.To(host); }, io);
+      });
+  return MakeDirectory(std::move(options), std::move(backend));
 }
 
 }  // namespace
@@ -136,26 +145,30 @@ absl::Status ClusterClient::Open(ClientFlags flags, ClientUse use) {
   timeout_ = admin::DurationOr(flags.timeout_text, kDefaultTimeout);
   remote_ = flags.remote;
 
-  absl::StatusOr<std::unique_ptr<Directory>> own = nullptr;
-  if (etcd && use == ClientUse::kNames) {
-    // Use no node, which would need the members' credentials and the right to list them.
-    own = MakeEtcdDirectory(
-        std::move(choice->etcd),
-        {.io = &thread_.emplace().io(), .member = "gridctl", .client = true, .log = LogOf(flags)});
-  } else {
-    auto client = Client::Make(flags, use);
+  // For names alone, don't enter the cluster: the node would dial every member, and would need the
+  // right to list them.
+  const bool only_names = use == ClientUse::kNames;
+  if (!only_names || !etcd) {
+    auto client = Client::Make(flags, only_names ? ClientUse::kCalls : use);
     if (!client.ok()) return client.status();
     client_ = *std::move(client);
     if (absl::Status status = client_->Start(timeout_); !status.ok()) return status;
-    client_->EnterCluster();
-    if (use == ClientUse::kPatrol)
-      own = OpenForLocks(*client_, *std::move(choice), {.io = &io(), .log = LogOf(flags)});
   }
-  if (!own.ok()) return admin::NameFlags(internal::InNodeOptions(own.status()));
-  own_directory_ = *std::move(own);
+  if (only_names) {
+    thread_.emplace();
+  } else {
+    client_->EnterCluster();
+  }
+  // A client Node holds no names, so a supervisor's locks also need a directory of their own.
+  if (use != ClientUse::kActors) {
+    auto own = OpenOwnDirectory(client_.get(), *std::move(choice),
+                                {.io = &io(), .client = only_names, .log = LogOf(flags)});
+    if (!own.ok()) return admin::NameFlags(internal::InNodeOptions(own.status()));
+    own_directory_ = *std::move(own);
+  }
   const absl::Status ready = directory().WaitReady(timeout_, asio::use_future).get();
   if (!ready.ok()) return Explain(ready);
-  return use == ClientUse::kNames ? absl::OkStatus() : AwaitView();
+  return only_names ? absl::OkStatus() : AwaitView();
 }
 
 ClusterClient::~ClusterClient() {

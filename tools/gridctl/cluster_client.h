@@ -1,4 +1,4 @@
-// ClusterClient: the client Node of a command for names or actors, once it knows the cluster.
+// ClusterClient: the directory for a command, and for actors a client Node that knows the cluster.
 //
 //   absl::StatusOr<std::unique_ptr<ClusterClient>> cluster = ClusterClient::Connect(flags);
 //   (*cluster)->node().To(name).CallBlocking(type, message);
@@ -38,7 +38,7 @@ class ClusterClient {
   // Releases the locks of a supervisor, which takes a second at most.
   ~ClusterClient();
 
-  // Not with ClientUse::kNames, which has no node if the names are in etcd.
+  // Not with ClientUse::kNames, which opens only the directory.
   Node& node() { return client_->node(); }
   Directory& directory() { return own_directory_ ? *own_directory_ : node().directory(); }
   boost::asio::io_context& io() { return thread_ ? thread_->io() : client_->control_io(); }
@@ -66,9 +66,9 @@ class ClusterClient {
 
   std::chrono::milliseconds timeout_{0};
   std::string remote_;                        // empty with etcd
-  std::optional<internal::IoThread> thread_;  // only without a node
+  std::optional<internal::IoThread> thread_;  // only with ClientUse::kNames
   std::shared_ptr<Client> client_;
-  std::unique_ptr<Directory> own_directory_;  // without a node, and for a supervisor's locks
+  std::unique_ptr<Directory> own_directory_;  // with ClientUse::kNames and kPatrol
 };
 
 }  // namespace grid::tools

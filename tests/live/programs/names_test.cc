@@ -2,6 +2,7 @@
 #include <boost/json.hpp>
 #include <thread>
 
+#include "absl/algorithm/container.h"
 #include "tests/live/etcd_process.h"
 #include "tests/live/test_certificates.h"
 #include "tests/live/tools_fixture.h"
@@ -102,6 +103,34 @@ TEST(NamesTest, WatchPrintsWhatHappens) {
   EXPECT_THAT(lines[2], ::testing::MatchesRegex("removed" + entry));
   interrupted.Signal(SIGINT);
   EXPECT_EQ(interrupted.Wait(kLimit), 0) << interrupted.err();
+}
+
+TEST(NamesTest, ConnectsOnlyToTheRemoteAndTheLeader) {
+  const Names names;
+  const std::string &leader = names.node, &follower = names.other, &third = names.dialler;
+  std::vector<std::unique_ptr<Process>> members;
+  for (const std::string& member : {leader, follower, third}) {
+    members.push_back(StartNode({"--local", member, "--peer", leader, "--peer", follower, "--peer",
+                                 third, "--directory", "hosted:" + leader}));
+    ASSERT_NE(members.back(), nullptr);
+  }
+  for (const std::string& member : {leader, follower, third})
+    ASSERT_TRUE(NamesShow({"sys/member", "--remote", leader}, member));
+  const auto connections = [](const std::string& member, const std::string& client) {
+    const Result listed = RunProgram({kGridctl, "connections", "--remote", member});
+    EXPECT_EQ(listed.status, 0) << listed.err;
+    return absl::c_count_if(Lines(listed.out), ::testing::Matches(HasSubstr(client)));
+  };
+  // names and flush open the directory in the same way, but only watch keeps its connections.
+  for (const std::string& remote : {leader, follower}) {
+    SCOPED_TRACE(remote);
+    const std::string client = "watcher-" + PortOf(remote);
+    Process watch({kGridctl, "watch", "--local", client, "--remote", remote});
+    ASSERT_TRUE(watch.WaitForOutput("snapshot", kLimit)) << watch.err();
+    EXPECT_EQ(connections(leader, client), 1);
+    EXPECT_EQ(connections(follower, client), remote == follower ? 1 : 0);
+    EXPECT_EQ(connections(third, client), 0);
+  }
 }
 
 TEST(NamesTest, NameThatIsHeldIsWaitedFor) {
