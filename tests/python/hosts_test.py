@@ -77,6 +77,28 @@ def test_a_child_of_multiprocessing_stops_its_member_after_its_threads() -> None
         assert program.result() == (0, "started started stopped stopped\n")
 
 
+def test_a_child_of_multiprocessing_serves_its_own_children_until_they_end() -> None:
+    with script("""
+            import multiprocessing
+            forks = multiprocessing.get_context("fork")
+
+            def work(exiting):
+                exiting.wait()
+                print(grid.Client(sys.argv[1]).call("job"))
+
+            def main():
+                node, exiting = grid.Node(local=sys.argv[1], directory="none"), forks.Event()
+                node.handle(grid.Handler(1, "job"))(lambda _: "done")
+                node.start()
+                forks.Process(target=work, args=[exiting]).start()
+                multiprocessing.util.Finalize(None, exiting.set, exitpriority=0)
+
+            child = forks.Process(target=main)
+            child.start()
+            child.join()""", free_address()) as program:
+        assert program.result() == (0, "done\n")
+
+
 def test_the_exit_finishes_a_mailbox_whose_methods_use_an_executor() -> None:
     with script("""
             import asyncio

@@ -35,6 +35,7 @@ class Log(grid.Actor):
 def test_nested_calls_streams_and_messages_inherit_the_metadata(member: grid.Node) -> None:
     @member.handle(grid.Handler(1, "outer"))
     def outer(_: None) -> object:
+        grid.context().metadata["user"] = object()  # no text, so it stays here
         return [client.call("call", metadata={"b": "own"}), next(client.stream("stream")),
                 member.actor("a/log/1").call("metadata")]
 

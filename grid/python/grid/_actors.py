@@ -78,6 +78,25 @@ class Actor:
         return _state.AsyncState(self._grid_state)
 
 
+class _Fallback:
+    """An attribute of Actor that gives way to a later base class, and is no default for a dataclass's field."""
+
+    def __init__(self, name: str) -> None:
+        self._name, self._own = name, vars(Actor)[name]
+
+    def __get__(self, actor: Actor | None, kind: type) -> Any:
+        later = kind.__mro__[kind.__mro__.index(Actor) + 1:]
+        if any(self._name in vars(base) for base in later):
+            return getattr(super(Actor, kind if actor is None else actor), self._name)  # type: ignore[arg-type]
+        if actor is None and self._name in kind.__annotations__:
+            raise AttributeError(self._name)
+        return self._own.__get__(actor, kind)
+
+
+for _name in "load", "save", "erase", "aio":
+    setattr(Actor, _name, _Fallback(_name))
+
+
 def on(message: Handler[Any, Any] | str) -> Callable[[Function], Function]:
     """Marks a method of an Actor as the handler of a message. It gets the value, and returns the response."""
     name, signature = message_type(message)

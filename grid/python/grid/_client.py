@@ -24,7 +24,8 @@ def metadata_of(own: Metadata) -> Any:
     given = None if own is None else plain(own)
     if (parent := _current.get()) is None or not isinstance(given, dict | None):
         return given
-    return parent.metadata | (given or {})
+    inherited = {key: text for key, text in parent.metadata.items() if isinstance(key, str) and isinstance(text, str)}
+    return inherited | (given or {})
 
 
 class Client(Endpoint):

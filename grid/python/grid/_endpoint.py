@@ -2,7 +2,9 @@
 
 import atexit
 import collections
+import concurrent.futures
 import contextlib
+import copy
 import importlib
 import logging
 import math
@@ -30,14 +32,16 @@ class Process:
 
     def __init__(self) -> None:
         self.members: set[Endpoint] = set()  # they serve until they are closed, even if the program drops them
+        self.calls: set[concurrent.futures.Future[Any]] = set()  # unfinished ones of the loop's executor
         self.exiting = self._has_finalizer = False
         self._log_port: Handle = None
 
     def keep(self, member: "Endpoint") -> None:
         self.members.add(member)
         if not self._has_finalizer and _skips_atexit():
-            # Precede the finalizers of queues and pools, which stop hooks may use.
-            importlib.import_module("multiprocessing.util").Finalize(None, _exit_after_threads, exitpriority=100)
+            finalize = importlib.import_module("multiprocessing.util").Finalize
+            finalize(None, _exit_if_childless, exitpriority=100)  # before the queues, which stop hooks may use
+            finalize(None, _exit_after_threads, exitpriority=-100)
             self._has_finalizer = True
 
     def log_port(self) -> Handle:
@@ -64,6 +68,8 @@ def _exit() -> None:
     for member in list(process.members):
         with contextlib.suppress(Error, KeyboardInterrupt):
             member.close()
+    with contextlib.suppress(KeyboardInterrupt):
+        concurrent.futures.wait(process.calls.copy())  # as Python does for its own executors
     process.exiting = True
     _native.before_exit()
 
@@ -75,7 +81,15 @@ def _skips_atexit() -> bool:
     return bool((getattr(module.current_process(), "_start_method", None) or module.get_start_method(True)) != "spawn")
 
 
+def _exit_if_childless() -> None:
+    """Leaves the exit for later if there are child processes, which may still call the members."""
+    if not sys.modules["multiprocessing"].active_children():
+        _exit_after_threads()
+
+
 def _exit_after_threads() -> None:
+    if process.exiting:
+        return
     getattr(threading, "_shutdown")()  # multiprocessing would join the threads only after its finalizers
     _exit()
 
@@ -117,6 +131,7 @@ class Backend:
         notice_fork()
         self.node, self.name = _native.new_node(options, process.log_port())
         self.process, self.start_begun, self.started = process, False, False
+        self.failure: Error | None = None  # of the start
         self.servers: Any = None  # a client's Servers
         self.cache: collections.OrderedDict[tuple[object, ...], Any] = collections.OrderedDict()
 
@@ -166,6 +181,7 @@ class Endpoint:
             result = yield Until(end, (_native.start_or_stop, backend.node, True))
         except Error as error:
             error.delivery = "not-sent"
+            backend.failure = copy.copy(error)  # without the traceback
             if self._is_member:
                 with contextlib.suppress(Error):
                     yield _native.start_or_stop, backend.node, False  # frees the port

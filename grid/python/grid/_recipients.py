@@ -1,5 +1,6 @@
 """Messages to actors."""
 
+import copy
 from typing import Any, overload
 
 from . import _native
@@ -44,8 +45,10 @@ class Recipients:
         """Calls all running actors. Returns the response or the grid.Error of each, by name."""
         return dict(block(self._deliver("gather", message, value, timeout)))
 
-    def _prepare(self, message: object, name: str, declared: Signature,
-                 end: float) -> Operation[tuple[Backend, Signature]]:
+    def _prepare(self, message: object, name: str, declared: Signature, end: float,
+                 queued_at: Backend) -> Operation[tuple[Backend, Signature]]:
+        if queued_at.failure is not None:  # or each queued message would wait for a start of its own
+            raise copy.copy(queued_at.failure)
         backend, (target, below, *_) = (yield from self._node._start(end)), self._selection
         if not isinstance(message, str) or not isinstance(target, str):
             return backend, declared
@@ -55,7 +58,7 @@ class Recipients:
         end, (name, declared) = deadline_of(timeout), message_type(message)
         # Later messages must not overtake one that waits for the start, or for its schema.
         backend, signature = yield from in_order((self._node, str(self._selection[0])), end,
-                                                 self._prepare(message, name, declared, end))
+                                                 self._prepare(message, name, declared, end, self._node._current()))
         to = _native.recipients(backend.node, *self._selection, how == "gather", timeout is not None)
         step = _native.deliver, to, how, name, signature.request.encode(value), end, metadata_of(None)
         result = yield from unless_deadlocked(step, backend.name, self._selection[0])

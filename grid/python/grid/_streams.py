@@ -14,6 +14,7 @@ from ._workers import deadline_of
 
 Item = TypeVar("Item", covariant=True)
 _WRITES_PER_WAIT = 64  # so that a writer lets other tasks run, and notices its handler's deadline
+_SECONDS_PER_WAIT = 0.005  # the same for a task that computes between its writes
 
 
 class Opened(NamedTuple):
@@ -24,9 +25,9 @@ class Opened(NamedTuple):
     take: Callable[[Handle], list[Any]] = _native.take_messages
 
 
-def _within_handler(step: tuple[Any, ...]) -> Operation[Any]:
+def _within_handler(step: tuple[Any, ...], limited: bool) -> Operation[Any]:
     """Waits for `step` at most until the deadline of the running handler, which the stream itself may outlive."""
-    if (end := deadline_of(None)) == math.inf:
+    if not limited or (end := deadline_of(None)) == math.inf:
         return (yield step)
     # A handler that has returned no longer limits the tasks that it has left.
     if end <= time.monotonic() or (result := (yield Until(end, step, lambda: deadline_of(None) == end))) is EXPIRED:
@@ -42,7 +43,8 @@ class BaseStream(Generic[Item]):
         self._arrived: collections.deque[Any] = collections.deque()
         self._opened: Opened | None = None
         self._opening = self._send_closed = self._cancelled = False
-        self._writes = 0
+        self._writes, self._next_wait = 0, 0.0
+        self._limited = deadline_of(None) < math.inf  # a late handler must not break a stream of the whole program
         if isinstance(self, Stream):
             block(self._open())
 
@@ -69,7 +71,7 @@ class BaseStream(Generic[Item]):
         if self._process is not _endpoint.process:
             raise FailedPrecondition("a stream belongs to the process from before the fork", "not-sent")
         while not self._arrived:
-            if not (yield from _within_handler((_native.await_messages, opened.native))):
+            if not (yield from _within_handler((_native.await_messages, opened.native), self._limited)):
                 return False
             self._arrived.extend(opened.take(opened.native))
         return True
@@ -86,7 +88,7 @@ class BaseStream(Generic[Item]):
 
     def _send(self, opened: Opened, body: object) -> Operation[None]:
         try:
-            yield from _within_handler((_native.write, opened.native, body))
+            yield from _within_handler((_native.write, opened.native, body), self._limited)
         except (GeneratorExit, DeadlineExceeded):
             self.cancel()  # the message may or may not have been sent
             raise
@@ -155,6 +157,8 @@ class AsyncStream(BaseStream[Item]):
     async def write(self, value: object) -> None:
         """As Stream.write. Cancelling it cancels the stream."""
         opened: Opened = self._opened if self._opened is not None else await wait(self._open())
+        if (now := time.monotonic()) > self._next_wait:
+            self._writes, self._next_wait = -1, now + _SECONDS_PER_WAIT
         if sending := self._write(opened, value):
             await wait(sending)
 

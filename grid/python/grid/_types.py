@@ -8,6 +8,8 @@ import typing
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
+import msgpack  # type: ignore
+
 
 class Mismatch(Exception):
     """A value of another type. Each container adds its part of `path`."""
@@ -57,6 +59,8 @@ def compile_check(kind: Any, records: dict[Any, Check] | None = None) -> Check |
         return _union([compile_check(one, records) for one in arguments])
     if not isinstance(origin := type(None) if origin is None else origin, type):
         return None
+    if issubclass(origin, msgpack.ExtType):  # a named tuple that is not sent as an array
+        return Check(frozenset({msgpack.ExtType}))
     if issubclass(origin, dict) and hasattr(origin, "__required_keys__"):
         return records.get(origin) or _typed_dict(origin, records)
     if issubclass(origin, tuple) and hasattr(origin, "_field_defaults"):
@@ -68,6 +72,8 @@ def compile_check(kind: Any, records: dict[Any, Check] | None = None) -> Check |
     parts = [compile_check(one, records) for one in arguments] if standard else []
     if issubclass(origin, collections.abc.Mapping):
         return _mapping(*parts) if len(parts) == 2 else Check(frozenset({dict}))
+    if any(getattr(one, "__unpacked__", False) or typing.get_origin(one) is typing.Unpack for one in arguments):
+        return None  # such as tuple[str, *tuple[int, ...]]
     if origin is tuple and arguments and arguments[-1] is not ...:
         return Check(_ARRAYS, lambda value: _verify_positions(value, parts, len(parts)))
     if origin in (list, tuple, set, frozenset, collections.abc.Sequence) or issubclass(origin, list):
@@ -155,6 +161,8 @@ def _typed_dict(record: Any, records: dict[Any, Check]) -> Check:
         required = qualifier is typing.Required or (
             qualifier is not typing.NotRequired and name in record.__required_keys__)
         fields.append((name, required, compile_check(hint, records)))
+    # Containers come last, or a union of recursive records would check them once for each of its alternatives.
+    fields.sort(key=lambda field: field[2] is not None and not field[2].classes.isdisjoint((dict, list)))
     return records[record]
 
 

@@ -59,7 +59,10 @@ class Form:
             else:
                 value = self._unpack(payload, _native.scan(payload, self._limited)) if payload else None
                 if (check := self._check) is not None and (check.parts or type(value) not in check.classes):
-                    check.verify(value)
+                    try:
+                        check.verify(value)
+                    except RecursionError:  # too deep to be checked
+                        pass
         except Mismatch as error:
             raise InvalidArgument(f"payload{error.path:.500}: {error}") from None
         except Exception as error:

@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
-from . import _native
+from . import _endpoint, _native
 from ._endpoint import logger
 from ._errors import CLASSES, Cancelled, Error, FailedPrecondition, Internal, ResourceExhausted, Unknown
 from ._operations import EXPIRED, Handle, Operation, Until, fork_hooks, take_events, wait, waiting
@@ -136,19 +136,25 @@ class Job:
         watcher, self._begun = self._loop.create_task(wait(self._cancel_with_call(task))), True
         try:
             result = await awaitable
-            self._loop.call_soon(self._answer, self._encode and self._encode(result))
+            self._end_task(self._answer, self._encode and self._encode(result))
         except asyncio.CancelledError:
-            self._loop.call_soon(self._fail, Cancelled("the handler's task was cancelled"))
+            self._end_task(self._fail, Cancelled("the handler's task was cancelled"))
         except GeneratorExit:  # the interpreter ends
             raise
         except BaseException as error:
-            self._loop.call_soon(self._fail, error)
+            self._end_task(self._fail, error)
             if isinstance(error, KeyboardInterrupt) and threading.current_thread() is threading.main_thread():
                 raise  # Ctrl-C must end the program's loop
         finally:
             watcher.cancel()
             _tasks.discard(task)
             _async_actor_jobs.discard(weakref.ref(self))
+
+    def _end_task(self, respond: Callable[[Any], None], outcome: object) -> None:
+        self._context._deadline = math.inf  # at once, because the tasks that it has made run next
+        if self._actor is None:
+            return respond(outcome)
+        self._loop.call_soon(respond, bytes(outcome) if isinstance(outcome, (bytearray, memoryview)) else outcome)
 
     def _cancel_with_call(self, task: asyncio.Task[None]) -> Operation[None]:
         yield _native.await_cancellation, self._context._job
@@ -261,7 +267,10 @@ class _Executor(concurrent.futures.ThreadPoolExecutor):
         self._pool = Pool(self._max_workers)
 
     def submit(self, function: Callable[..., Any], /, *arguments: Any, **options: Any) -> _Call:
-        self._pool.submit(call := _Call(functools.partial(function, *arguments, **options)))
+        call, unfinished = _Call(functools.partial(function, *arguments, **options)), _endpoint.process.calls
+        unfinished.add(call)
+        call.add_done_callback(unfinished.discard)
+        self._pool.submit(call)
         return call
 
 

@@ -1,0 +1,142 @@
+"""Programs for release 0.11.0 that must keep working."""
+import asyncio
+import dataclasses
+import threading
+import time
+from collections.abc import AsyncIterator, Iterator
+from typing import Any, Literal, TypedDict
+
+import msgpack  # type: ignore
+import pytest
+
+import grid
+from grid._values import Form
+from programs import LIMIT, free_address, script, until
+
+
+def test_a_task_that_a_handler_leaves_has_no_deadline(member: grid.Node) -> None:
+    tasks = []
+
+    @member.handle(grid.Handler(1))
+    async def submit(_: None) -> None:
+        tasks.append(asyncio.ensure_future(client.aio.call(grid.Handler(2))))
+
+    @member.handle(grid.Handler(2))
+    async def slow(_: None) -> None:
+        await asyncio.sleep(1.5)
+
+    with member, grid.Client(member.name) as client:
+        client.call(grid.Handler(1), timeout=1)
+        until(tasks[0].done)
+        assert tasks[0].result() is None
+
+
+def test_an_async_handler_may_reuse_its_buffer(member: grid.Node) -> None:
+    read, buffer = grid.Handler[int, grid.Raw](1), bytearray(1)
+
+    @member.handle(read)
+    async def fill(number: int) -> bytearray:
+        buffer[0] = number
+        return buffer
+
+    async def read_all() -> list[bytes]:
+        return await asyncio.gather(*(client.aio.call(read, number) for number in range(200)))
+
+    with member, grid.Client(member.name) as client:
+        assert b"".join(asyncio.run(read_all())) == bytes(range(200))
+
+
+def test_a_late_handler_leaves_a_stream_of_the_program_open(member: grid.Node) -> None:
+    log, ended = grid.Handler[None, int](1, input=int), threading.Event()
+
+    @member.handle(log)
+    def count(_: None, lines: Iterator[int]) -> Iterator[int]:
+        yield sum(lines)
+
+    @member.handle(grid.Handler(2))
+    def late(_: None) -> None:
+        try:
+            time.sleep(1.1)
+            for _line in range(100):
+                audit.write(1)
+        finally:
+            ended.set()
+
+    with member, grid.Client(member.name) as client, client.stream(log) as audit:
+        with pytest.raises(grid.DeadlineExceeded):
+            client.call(grid.Handler(2), timeout=1)
+        assert ended.wait(LIMIT) and audit.finish() == 100
+
+
+def test_a_slow_async_generator_lets_other_tasks_run(member: grid.Node) -> None:
+    @member.handle(grid.Handler(1))
+    async def compute(_: None) -> AsyncIterator[list[int]]:
+        turns: list[int] = []
+        for number in range(3):
+            asyncio.get_running_loop().call_soon(turns.append, number)
+            time.sleep(0.02)
+            yield turns
+
+    with member, grid.Client(member.name) as client:
+        assert list(client.stream(grid.Handler(1))) == [[], [0], [0, 1]]
+
+
+def test_a_mixin_and_a_dataclass_keep_their_names() -> None:
+    class Stored:
+        def save(self) -> str:
+            return "own"
+
+    class Cart(grid.Actor, Stored):  # type: ignore[misc]
+        pass
+
+    @dataclasses.dataclass
+    class Truck(grid.Actor):
+        load: float  # type: ignore[assignment]
+        route: str
+
+    cart: Any = Cart()
+    assert cart.save() == "own" and Truck(1, "a").load == 1
+
+
+def test_queued_messages_share_a_failed_start() -> None:
+    async def call_all() -> list[Any]:
+        calls = (node.actor("a/b/1").aio.call("c") for _ in range(1000))
+        return await asyncio.wait_for(asyncio.gather(*calls, return_exceptions=True), LIMIT)
+
+    node = grid.Node(members=[free_address()], start_timeout=0.2)
+    assert all(isinstance(result, grid.Error) for result in asyncio.run(call_all()))
+
+
+def test_the_exit_waits_for_the_executor() -> None:
+    with script("""
+            import asyncio, time
+            node = grid.Node(local=sys.argv[1], directory="local")
+
+            @node.handle(grid.Handler(1))
+            async def report(_):
+                asyncio.get_running_loop().run_in_executor(None, lambda: (time.sleep(1), print("written")))
+
+            with node:
+                grid.Client(sys.argv[1]).call(grid.Handler(1))""", free_address()) as program:
+        assert program.result() == (0, "written\n")
+
+
+class Sum(TypedDict):
+    left: "Sum | Product | int"
+    operator: Literal["+"]
+
+
+class Product(TypedDict):
+    left: "Sum | Product | int"
+    operator: Literal["*"]
+
+
+def product(depth: int) -> Any:
+    return {"left": product(depth - 1), "operator": "*"} if depth else 1
+
+
+@pytest.mark.parametrize("kind, value", [
+    (msgpack.ExtType, msgpack.ExtType(5, b"x")), (tuple[str, *tuple[int, ...]], ["a", 1, 2]),  # type: ignore
+    (Product, product(40)), (Product, product(300))])
+def test_a_right_declaration_passes(kind: Any, value: object) -> None:
+    assert Form(kind).decode(Form(kind).encode(value)) == value
