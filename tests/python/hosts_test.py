@@ -89,7 +89,7 @@ def test_a_child_of_multiprocessing_serves_its_own_children_until_they_end() -> 
             def main():
                 node, exiting = grid.Node(local=sys.argv[1], directory="none"), forks.Event()
                 node.handle(grid.Handler(1, "job"))(lambda _: "done")
-                node.start()
+                node.__enter__()
                 forks.Process(target=work, args=[exiting]).start()
                 multiprocessing.util.Finalize(None, exiting.set, exitpriority=0)
 

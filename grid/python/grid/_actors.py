@@ -87,7 +87,7 @@ class _Fallback:
     def __get__(self, actor: Actor | None, kind: type) -> Any:
         later = kind.__mro__[kind.__mro__.index(Actor) + 1:]
         if any(self._name in vars(base) for base in later):
-            return getattr(super(Actor, kind if actor is None else actor), self._name)  # type: ignore[arg-type]
+            return getattr(super(Actor, kind if actor is None else actor), self._name)
         if actor is None and self._name in kind.__annotations__:
             raise AttributeError(self._name)
         return self._own.__get__(actor, kind)

@@ -1,4 +1,4 @@
-"""Programs for release 0.11.0 that must keep working."""
+"""Ordinary programs with unusual buffers, tasks, base classes or declared types."""
 import asyncio
 import dataclasses
 import threading
