@@ -21,6 +21,8 @@ constexpr uint32_t kMaxRequestHeaderBytes = 16 << 10;
 // Of the body of a request that is being read, or of the requests behind one that is being served.
 constexpr size_t kMaxInputBytes = 64 << 10;
 constexpr size_t kWriteBytes = 64 << 10;
+// Keep the queue of lines short, because it counts for the budget and must leave within idle_timeout.
+constexpr size_t kQueuedLineBytes = 4 << 10;
 constexpr std::chrono::seconds kLingerTime{1};
 constexpr std::chrono::seconds kLeastSilence{20};  // a shorter outage ends no connection
 constexpr char kLinesType[] = "application/x-ndjson";
@@ -235,7 +237,7 @@ asio::awaitable<void> HttpConnection::WriteLine(std::string_view json) {
   absl::StrAppend(&lines_, Piece(json), can_chunk_ ? "\n\r\n" : "\n");
   buffered_ += lines_.size() - before;
   if (!std::exchange(sending_lines_, true)) lines_changed_.cancel();
-  if (lines_.size() >= kWriteBytes) co_await AwaitLinesSent();
+  if (lines_.size() >= kQueuedLineBytes) co_await AwaitLinesSent();
 }
 
 asio::awaitable<void> HttpConnection::SendLines() {

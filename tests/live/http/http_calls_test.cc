@@ -270,6 +270,28 @@ TEST_F(HttpCallsTest, WaitingLinesShareAWrite_AndDoNotWaitForLaterOnes) {
   EXPECT_LT(std::stoi(socket.substr(socket.find(kSegments) + kSegments.size())), kLines / 10);
 }
 
+TEST_F(HttpCallsTest, AStalledStreamTakesLittleOfTheBudget) {
+  live::NeedProgram("ss");
+  http_.max_request_bytes = http_.max_buffered_bytes = 32 << 10;
+  Start();
+  constexpr StreamHandler<NoPayload, NoPayload, std::string> kFlood{HandlerId{20}, "flood"};
+  std::atomic<int> written = 0;
+  const auto flood = [&](decltype(kFlood)::HandlerStream& stream, RequestContext&) {
+    while (stream.WriteBlocking(std::string(1000, 'x')).ok()) ++written;
+    return absl::OkStatus();
+  };
+  ASSERT_EQ(kFlood.Register(*manager_, flood), absl::OkStatus());
+  HttpCaller stalled(port_);
+  stalled.Send(HttpPost("/call/flood", ""));
+  EXPECT_TRUE(WaitUntil([&] {
+    const int before = written;
+    const std::string socket = RunProgram({"ss", "-tno", "sport", absl::StrCat(":", port_)}).out;
+    return socket.find("persist") != std::string::npos && written == before;
+  }));
+  EXPECT_EQ(Post("/call/echo", "{}").status, 200);
+  manager_.reset();  // the handler uses `written`
+}
+
 TEST_F(HttpCallsTest, AStreamThatFailsLaterEndsWithItsError_AndStaysIncomplete) {
   Start();
   const HttpReply failed = Post("/call/count", "-2");
