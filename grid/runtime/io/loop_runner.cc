@@ -117,10 +117,10 @@ bool LoopRunner::RunLoop() {
   }
 }
 
-void LoopRunner::CountRead(uint64_t messages) {
+void LoopRunner::CountRead(uint64_t bytes) {
   if (poll_budget_.count() != 0) return;
   const bool polled = poll_trial_.polls();
-  poll_trial_.AddRead(messages);
+  poll_trial_.AddRead(bytes);
   poll_trial_.Advance(std::chrono::steady_clock::now());
   if (poll_trial_.polls() && !polled) io_.stop();  // RunLoop goes on with RunAwake
 }

@@ -124,8 +124,8 @@ class LoopRunner final : private BlockingTurns {
   // Only after CanLeave. Runs `work` outside io_context::run, once the present handler has returned.
   void Leave(Work& work);
 
-  // On the loop, after each read of a connection. The rate of messages shows whether polling pays.
-  void CountRead(uint64_t messages);
+  // On the loop, after each read of a connection. The throughput shows whether polling pays.
+  void CountRead(uint64_t bytes);
 
   // Any thread. Makes the loop count a run once its present event is over, ahead of all that wait.
   void Probe() { io_.stop(); }

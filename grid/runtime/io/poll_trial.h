@@ -2,10 +2,13 @@
 //
 // A short gap between messages does not prove that polling pays. If the peer waits for each response,
 // polling shortens the gap, and the rate rises. If messages come at a pace of their own, or the core is
-// needed elsewhere, polling only burns the gap. So the thread measures its rate of messages in both ways:
+// needed elsewhere, polling only burns the gap. So the thread measures its throughput in both ways:
 //
 //   kSleeping -> kPolling -> the rate has risen: kSleeping, and then a longer kPolling
 //                         -> it has not: kResting, for longer each time, and then kSleeping
+//
+// It counts the bytes of both directions, because polling can break batches into more messages that
+// carry less.
 //
 // It has no timer and no clock, so an idle thread pays nothing. Not thread-safe.
 #ifndef GRID_GRID_RUNTIME_IO_POLL_TRIAL_H_
@@ -34,10 +37,10 @@ class PollTrial {
 
   bool polls() const { return phase_ == Phase::kPolling; }
 
-  // Counts one read of a connection.
-  void AddRead(uint64_t messages) {
+  // Counts one read of a connection, and the bytes that it has moved since the read before.
+  void AddRead(uint64_t bytes) {
     ++reads_;
-    messages_ += messages;
+    bytes_ += bytes;
   }
 
   // Notes a yield between two polls. Beside a busy thread the rates vary too much for a comparison, so
@@ -51,7 +54,7 @@ class PollTrial {
   void Advance(TimePoint now) {
     if (now < end_) return;
     const Duration length = now - begin_;
-    const double rate = static_cast<double>(messages_) / static_cast<double>(length.count());
+    const double rate = static_cast<double>(bytes_) / static_cast<double>(length.count());
     if (phase_ == Phase::kPolling) return Judge(rate > kGain * sleeping_rate_, now);
     if (phase_ == Phase::kResting || length > reads_ * kLongestGap)
       return Begin(Phase::kSleeping, now, 0);
@@ -81,13 +84,13 @@ class PollTrial {
     begin_ = now;
     end_ = now + kWindow * (1 << doublings);
     reads_ = 0;
-    messages_ = 0;
+    bytes_ = 0;
   }
 
   Phase phase_ = Phase::kResting;
   TimePoint begin_, end_;
-  int64_t reads_ = 0;      // since begin_
-  uint64_t messages_ = 0;  // since begin_
+  int64_t reads_ = 0;   // since begin_
+  uint64_t bytes_ = 0;  // since begin_
   double sleeping_rate_ = 0;
   int score_ = 0;  // how often kPolling doubles; if negative, how often kResting does
 };

@@ -219,8 +219,8 @@ void Link::OnPlacedMessage(BytesView head, BytesView tail) {
 
 void Link::OnReadEnd() {
   if (runner_ != nullptr) {
-    const uint64_t messages = counters_.messages_in.Get();
-    runner_->CountRead(messages - std::exchange(messages_reported_, messages));
+    const uint64_t bytes = counters_.bytes_in.Get() + counters_.bytes_out.Get();
+    runner_->CountRead(bytes - std::exchange(bytes_reported_, bytes));
   }
   if (in_event_) return EndEvent(/*last=*/true);
   bulk_input_at_.store(Now(), std::memory_order_relaxed);  // the bytes have completed no message

@@ -259,7 +259,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   std::shared_ptr<Link> self_;  // from Start until the transport is closed
 
   SessionCounters counters_;
-  uint64_t messages_reported_ = 0;  // to runner_
+  uint64_t bytes_reported_ = 0;  // to runner_
   Session session_;
   WorkerResponses worker_responses_;
   HeldCalls held_;

@@ -17,7 +17,7 @@ class PollTrialTest : public ::testing::Test {
  protected:
   struct Read {
     Duration after;
-    uint64_t messages = 1;
+    uint64_t bytes = 1;
   };
 
   // Returns the share of `length` in which the thread polls. `next` is told whether it does.
@@ -28,7 +28,7 @@ class PollTrialTest : public ::testing::Test {
       const Read read = next(trial_.polls());
       if (trial_.polls()) polled += read.after;
       now_ += read.after;
-      trial_.AddRead(read.messages);
+      trial_.AddRead(read.bytes);
       trial_.Advance(now_);
     }
     return std::chrono::duration<double>(polled) / length;
