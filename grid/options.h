@@ -196,11 +196,11 @@ struct ManagerOptions {
   // handlers on I/O threads run concurrently for different peers. Ignored with `io_contexts`.
   int io_threads = 1;
   // How long an I/O thread of the manager's own polls for more work before it blocks; 0 to 1 ms.
-  // Ignored with `io_contexts`. Polling can save a round trip the time that waking a thread takes,
-  // and costs up to one core per I/O thread. A thread that polls in vain stops doing so, and
-  // polling for over 100 µs takes at most an eleventh of the time, so an idle manager uses little
-  // more CPU time than with 0. Try 50 µs to 200 µs, and only if both hosts have a spare core for
-  // each I/O thread: on a shared core a polling thread delays the next one for a whole time slice.
+  // Ignored with `io_contexts`. With 0, the thread polls only while that raises its throughput.
+  // A budget also saves the time of a wake-up at a steady rate, and costs up to one core per I/O thread.
+  // A thread that polls in vain stops doing so, and polling for over 100 µs takes at most an eleventh of
+  // the time. Try 50 µs to 200 µs, and only if both hosts have a spare core for each I/O thread: on a
+  // shared core such a thread delays the next one for a whole time slice.
   std::chrono::microseconds poll_budget{0};
   // Threads for handlers registered with RunOn::kWorkerPool, and for stream handlers that are plain
   // functions; 1 to 4096. While calls wait, the pool adds threads for handlers that sleep or take

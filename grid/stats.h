@@ -87,7 +87,7 @@ struct PeerGroupStats {
 
 struct IoThreadStats {
   double cpu_seconds = 0;  // including the handlers that have run on it
-  double busy = 0;         // gauge: its share of one core, over the last second or more
+  double busy = 0;  // gauge: its share of one core without polls, over the last second or more
 };
 
 struct ManagerStats {
@@ -138,7 +138,7 @@ struct ManagerStats {
   // Gauge: I/O threads that have finished no event for 10 s. A Node or an Admin checks them every
   // second. Otherwise only Manager::Stats does, and needs three calls to find one.
   uint64_t blocked_io_threads = 0;
-  // Gauge: those of io_threads that use at least 90 % of a core. Always 0 with a poll_budget.
+  // Gauge: those of io_threads that use at least 90 % of a core, without their polls.
   uint64_t saturated_io_threads = 0;
   // Gauge: the backlogs of all uploads that await their quorum. They stop growing above half of
   // max_buffered_bytes.

@@ -96,7 +96,8 @@ inline constexpr char kDraining[] = "draining";  // "true": Recipients skip the 
 inline constexpr char kMemberStops[] = "grid-member-stops";
 // Beside kDraining: the actor system stops, so publishers expect the name's next holder.
 inline constexpr char kMayReturn[] = "grid-may-return";
-// The subscriber has ended on purpose, and its name is about to be released.
+// The name is about to be released. "true": a subscriber has ended on purpose. "false": the actor has
+// failed or moves.
 inline constexpr char kUnsubscribed[] = "grid-unsubscribed";
 // The name is never used again, so any orderly end of the actor unsubscribes it from its topic. The
 // actor outlives max_restarts.
