@@ -46,7 +46,7 @@ class Process:
 
     def log_port(self) -> Handle:
         if self._log_port is None:
-            self._log_port = _native.new_port(None)
+            self._log_port = _native.new_port()
             threading.Thread(target=self._forward_log, args=[self._log_port], name="grid-log", daemon=True).start()
         return self._log_port
 

@@ -56,7 +56,7 @@ class LoopPort:
     """Completes the futures of one event loop. Only the loop's reader holds it, so it ends with the loop."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self.native = _native.new_port(None)
+        self.native = _native.new_port()
         self.locks: weakref.WeakValueDictionary[Hashable, asyncio.Lock] = weakref.WeakValueDictionary()
         self.futures: dict[int, asyncio.Future[Any]] = {}
         loop.add_reader(_native.descriptor(self.native), lambda: self.complete(_native.take_events(self.native, 0)))
@@ -143,7 +143,7 @@ def block(operation: Operation[Result]) -> Result:
             try:
                 reply = _idle_replies.pop()
             except IndexError:
-                reply = _native.new_port(None), 0
+                reply = _native.new_port(), 0
             running, result = step[0](reply, *step[1:]), EXPIRED
             while result is EXPIRED and ((left := until.end - time.monotonic()) > 0 or not until.holds()):
                 if events := take_events(reply[0], longest if left > longest else left if left > 0 else _SLICE):

@@ -278,7 +278,7 @@ class Workers:
     """The threads of a process. One takes the library's events, and calls the method of a receiver that each names."""
 
     def __init__(self) -> None:
-        self._port = _native.new_port(None)
+        self._port = _native.new_port()
         self._receivers: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
         self._numbers = itertools.count()
         self.loop = asyncio.new_event_loop()

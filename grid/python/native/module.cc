@@ -18,7 +18,7 @@ constexpr int kExitWaitMs = 1'000;
 
 std::atomic<int> nodes_in_destruction{0};
 
-PortHandle NewPort(PyObject*) { return std::make_shared<Port>(); }
+PortHandle NewPort() { return std::make_shared<Port>(); }
 
 int64_t DescriptorOf(const PortHandle& port) {
   const int descriptor = port->Descriptor();
@@ -84,7 +84,7 @@ void AfterFork() {
   ++fork_count;
   nodes_in_destruction = 0;
 }
-// Don't use Python's hooks, because servers such as uWSGI fork without them.
+// Count forks with pthread_atfork, because servers such as uWSGI fork without Python's hooks.
 [[maybe_unused]] const int kCountsForks = pthread_atfork(nullptr, nullptr, AfterFork);
 int64_t CountForks() { return fork_count; }
 
@@ -95,7 +95,7 @@ void BeforeExit() {
 }
 
 [[maybe_unused]] const bool kModuleExports[] = {
-    Export<NewPort>("new_port", "unused"),
+    Export<NewPort>("new_port"),
     Export<DescriptorOf>("descriptor", "port"),
     Export<TakeEvents>("take_events", "port", "limit"),
     Export<NewNode>("new_node", "options", "log"),
