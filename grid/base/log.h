@@ -1,7 +1,6 @@
 // LogSink: where the library's log lines go. One per manager; called from any thread.
 //
-// The default, and what the programs use, is spdlog, to standard error. A host program that has a
-// log of its own implements the one function:
+// The default log writes to standard error. A host program with its own log implements one function:
 //
 //   class HostLog final : public grid::LogSink {
 //     void Log(grid::LogLevel level, std::string_view message) override { ... }
@@ -26,9 +25,9 @@ class LogSink {
   virtual void Log(LogLevel level, std::string_view message) = 0;
 };
 
-// A logger of spdlog's that writes messages of level `least` and above to standard error, each with
-// date, time, `name` and level. Not registered with spdlog, and independent of its settings. It never
-// waits for a reader: up to 1 MiB of lines are buffered, and further ones are dropped and counted.
+// Writes messages of level `least` and above to standard error, each with date, time, `name` and
+// level. It needs no spdlog. It never waits for a reader: up to 1 MiB of lines are buffered, and
+// further ones are dropped and counted.
 std::shared_ptr<LogSink> SpdlogLog(const std::string& name, LogLevel least);
 // The default: SpdlogLog for warnings and errors, named "grid".
 std::shared_ptr<LogSink> DefaultLog();

@@ -4,9 +4,9 @@
 set(grid_cold_code
     grid/authenticator
     grid/base/env_file
-    grid/base/log_spdlog
     grid/base/percent_encoding
     grid/base/read_file
+    grid/base/standard_error_log
     grid/base/text_cursor
     grid/base/text_file
     grid/beast_accept

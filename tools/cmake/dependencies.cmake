@@ -37,7 +37,6 @@ macro(grid_optional package consequence)
     message(STATUS "grid: without ${package}: ${consequence}")
   endif()
 endmacro()
-grid_optional(spdlog "the default log writes to standard error by itself")
 grid_optional(CppJwt "MakeJwtAuthenticator returns an error")
 grid_optional(CLI11 "no grid/settings.h, gridnode or gridctl")
 grid_optional(yaml-cpp "no grid/settings.h, gridnode or gridctl")
@@ -132,6 +131,3 @@ target_link_libraries(
 
 # What only the bodies need.
 set(grid_private PkgConfig::xxhash grid_zstd::zstd)
-if(spdlog_FOUND)
-  list(APPEND grid_private spdlog::spdlog)
-endif()

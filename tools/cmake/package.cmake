@@ -65,7 +65,6 @@ set(files
     "${Boost_INCLUDE_DIRS}/boost/version.hpp"
     "${boost_json_DIR}/boost_json-config.cmake"
     "${absl_DIR}/abslConfig.cmake"
-    "${spdlog_DIR}/spdlogConfig.cmake"
     "${zstd_DIR}/zstdConfig.cmake"
     "${xxhash_INCLUDEDIR}/xxhash.h"
     "${PKG_CONFIG_EXECUTABLE}"

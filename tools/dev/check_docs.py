@@ -37,7 +37,7 @@ SKIPPED_AT_TOP = {"build", ".deps", ".git", ".cache", ".mypy_cache"}
 EXAMPLE_FOLDERS = ("tools/examples/", "tests/live/")
 # In these folders a name without a suffix is a script. Elsewhere it may be a subroute or an actor's name.
 SCRIPT_FOLDERS = {"tools", "tests", ".ci"}
-FOREIGN_FOLDERS = {"absl", "boost", "google", "gtest", "gmock", "openssl", "spdlog", "sys"}
+FOREIGN_FOLDERS = {"absl", "boost", "google", "gtest", "gmock", "openssl", "sys"}
 CPP_SUFFIXES = (".h", ".cc", ".proto")
 PRODUCT_FOLDERS = ("grid/", "handlers/", "serialization/", "tools/gridctl/", "tools/gridnode/")
 TROUBLESHOOTING_PAGE = "grid/docs/troubleshooting.md"

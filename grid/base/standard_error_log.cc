@@ -1,4 +1,4 @@
-// SpdlogLog, in a build without spdlog. It writes the same lines.
+// SpdlogLog: the log that writes to standard error.
 #include <time.h>
 
 #include <chrono>
