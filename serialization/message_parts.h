@@ -8,17 +8,10 @@
 
 namespace grid {
 
-// Always empty. It exists so that a program's own Transport that names it still compiles.
-struct PipedBytes {
-  int fd = -1;
-  size_t size = 0;
-};
-
 // The message is its head, followed by its tail. Only a Split has more than a head.
 struct MessageParts {
   MutableBytes head = {};
   BytesView tail = {};
-  PipedBytes piped = {};
   // The peer has no use for its last 64 KiB until another write follows. So the kernel may keep a
   // segment that is not full until then.
   bool can_wait = false;
