@@ -434,7 +434,7 @@ absl::Status Node::Join() {
     last = end - steady_clock::now() < kWithoutAll;
     const auto until = last ? end : steady_clock::now() + kWithoutAll;
     status = directory().WaitReady(LeftUntil(until), asio::use_future).get();
-    // Until then members of a release without gossip don't know us.
+    // Until then the other members see this one as joining.
     if (status.ok()) status = AwaitView(inside_->parts->members().registered(), until, is_there);
     if (status.ok()) status = AwaitView(members(), until, is_there);
     // Only a change of the configuration can end such a fault.

@@ -65,8 +65,7 @@ struct Sender {
   uint16_t excess_us = 0;                         // for the library: RequestContext::excess_us
   absl::InlinedVector<char, 64> topic_text = {};  // for the library
 
-  // The path to which the message was published, as the publisher states it. Empty for a plain message,
-  // and for a publisher of release 0.8 or earlier.
+  // The path to which the message was published, as the publisher states it. Empty for a plain message.
   std::string_view topic() const { return {topic_text.data(), topic_text.size()}; }
   void set_topic(std::string_view topic) { topic_text.assign(topic.begin(), topic.end()); }
 };

@@ -10,7 +10,7 @@
 namespace grid {
 
 struct ProcessId {
-  // Random. 0: a process of release 0.2 or earlier, whose session a successor ends at once.
+  // Random. 0: unknown, as in old keys in etcd. A successor ends such a session at once.
   uint64_t id = 0;
   // Names a lock that the process holds for as long as it uses its names, and that two processes
   // can't hold at the same time. 0: it holds none.

@@ -36,7 +36,7 @@ void ClusterAffinity::SetAddresses(std::set<std::string> configured,
 
 absl::Status ClusterAffinity::Admit(const std::string& host, const std::string& name,
                                     const ClusterClaim& claim, TimePoint now) {
-  // It has no hosted directory, runs an earlier release, or has yet to join.
+  // It has no hosted directory, or has yet to join.
   if (claim.voters.empty()) return absl::OkStatus();
   if (configured_.contains(host)) ids_[host] = claim.id;
   first_response_ = first_response_.value_or(now);

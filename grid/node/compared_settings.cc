@@ -22,13 +22,8 @@ constexpr size_t kMaxNamedMembers = 3;
 // all of them one by one, and gossip takes its time.
 constexpr int kLastingDifference = 3;
 constexpr char kRulesSetting[] = "rules";
-// Release 0.9 stops reading at this unbalanced parenthesis, and so never sees the settings behind it.
+// Release 0.11 writes and expects this unbalanced parenthesis.
 constexpr char kNewerSettingsMark[] = ") ";
-
-// The release that first wrote the mark, 0.10, is also the first to read a folder's id again.
-bool RereadsFolderIds(const Member& member) {
-  return member.Attribute(kSettingsAttribute).find(kNewerSettingsMark) != std::string_view::npos;
-}
 
 // A simulation must not depend on the files of its process.
 std::map<std::string, StateFolder> StateFoldersOf(const Manager& manager) {
@@ -103,20 +98,6 @@ ComparedSettings ComparedSettingsOf(const NodeOptions& options, const Manager& m
     settings.erase(key.starts_with('/') ? NormalFolderPath(key) : key);
   if (!etcd_id.empty() && settings.contains("directory")) settings["etcd"] = etcd_id;
   return settings;
-}
-
-void OmitRestoredFolders(ComparedSettings& settings, const Manager& manager,
-                         const MembershipView& view) {
-  for (const auto& entry : StateFoldersOf(manager)) {
-    const StateFolder& folder = entry.second;
-    if (folder.first_id.empty() || folder.id == folder.first_id || folder.id == kMissingFolderId)
-      continue;
-    const auto is_outdated = [&](const Member& member) {
-      return member.state != MemberState::kDown && !RereadsFolderIds(member) &&
-             PublishedSettingsOf(member)[entry.first] == folder.first_id;
-    };
-    if (std::ranges::any_of(view.members, is_outdated)) settings.erase(entry.first);
-  }
 }
 
 ComparedSettings TakeNewerSettings(ComparedSettings& settings) {

@@ -2,8 +2,6 @@
 // them is secret.
 //
 //   certificate=no, directory=hosted, token=yes, "/var/lib/shop/state"=5f0c9d1e22ab7310) rules=no
-//
-// Release 0.9 takes an unknown key for a state folder. It reads this text only up to the parenthesis.
 #ifndef GRID_GRID_NODE_COMPARED_SETTINGS_H_
 #define GRID_GRID_NODE_COMPARED_SETTINGS_H_
 
@@ -33,12 +31,7 @@ using ComparedSettings = std::map<std::string, std::string>;
 ComparedSettings ComparedSettingsOf(const NodeOptions& options, const Manager& manager,
                                     const std::string& etcd_id = {});
 
-// Removes each folder whose id has changed, while a member of release 0.9 states the former id. Such a
-// member never reads the id again, so the folder may be its own, restored from a backup.
-void OmitRestoredFolders(ComparedSettings& settings, const Manager& manager,
-                         const MembershipView& view);
-
-// Removes the settings that release 0.9 must not get, and returns them.
+// Removes the settings that release 0.11 sends apart from the others, and returns them.
 ComparedSettings TakeNewerSettings(ComparedSettings& settings);
 
 // To and from kSettingsAttribute.

@@ -80,7 +80,7 @@ void Joiner::OnResponse(const std::string& host, absl::StatusOr<Description> res
     const bool denied = absl::IsPermissionDenied(why);
     const std::string lead = absl::StrCat("can't join through ", address_, ": ");
     if (absl::IsUnimplemented(why)) {
-      status_ = absl::UnimplementedError(lead + "it has no directory, or runs an older release");
+      status_ = absl::UnimplementedError(lead + "it has no directory");
       return;
     }
     const std::string kind = AttachedErrorKind(why).value_or(

@@ -42,7 +42,7 @@ struct ReportedHandler {
   std::map<std::string, uint64_t> shed = {};
   uint64_t waiting = 0, concurrency_limit = 0;
   std::string name = {};
-  bool stream = false;  // missing in release 0.5 and earlier
+  bool stream = false;
   MSGPACK_DEFINE_MAP(handler, subroute, calls, running, request_bytes, response_bytes, errors,
                      duration, queued, in_handler, kind, message_type, shed, waiting,
                      concurrency_limit, name, stream);
@@ -52,10 +52,9 @@ struct ReportedLink {
   std::string peer = {};
   std::string state = {};  // by ConnectionStateName
   uint64_t round_trip_us = 0, bytes_in = 0, bytes_out = 0;
-  std::string error = {};            // ConnectionStats::error
-  std::optional<bool> refused = {};  // whether a dial has reached the peer, and failed there
-  std::optional<std::string> kind =
-      {};  // of a refusal's `error`; missing in release 0.9 and earlier
+  std::string error = {};  // ConnectionStats::error
+  bool refused = false;    // a dial has reached the peer, and failed there
+  std::string kind = {};   // of a refusal's `error`
   MSGPACK_DEFINE_MAP(peer, state, round_trip_us, bytes_in, bytes_out, error, refused, kind);
 };
 struct ReportedKind {
@@ -77,18 +76,16 @@ struct DirectoryReport {
   uint64_t watches_interrupted = 0, watches_silent = 0;  // as in DirectoryStats
   std::vector<std::string> strangers = {};  // members at whose addresses other clusters respond
   std::vector<std::string> discovery = {};  // the errors of its sources
-  // As in RegistryObstacles; `limits` includes the member's own. Missing in release 0.4 and earlier.
+  // As in RegistryObstacles; `limits` includes the member's own.
   std::vector<std::string> limits = {};
   int64_t wait_seconds = 0;
   std::vector<std::string> successors = {};
-  // Configured members that are not in its view, or down there. Missing in release 0.5 and earlier.
+  // Configured members that are not in its view, or down there.
   std::vector<std::string> absent = {};
-  // The following are missing in release 0.8 and earlier.
   std::string etcd_problem = {};                     // the kind of cause, then ": " and the details
   std::map<std::string, std::string> settings = {};  // ComparedSettings
-  // The following are missing in release 0.9 and earlier.
-  std::optional<PublicTexts> public_texts = {};
-  std::map<std::string, int64_t> departed_ms = {};         // GossipMembership::Departed
+  std::optional<PublicTexts> public_texts = {};      // none without a DirectoryReporter
+  std::map<std::string, int64_t> departed_ms = {};   // GossipMembership::Departed
   std::map<std::string, std::string> newer_settings = {};  // see TakeNewerSettings
   MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers,
                      discovery, limits, wait_seconds, successors, absent, etcd_problem, settings,
@@ -101,7 +98,7 @@ struct ProgramReport {
   std::vector<std::string> problems = {};  // each continues a sentence after the member's name
   std::map<std::string, std::string> metrics = {};  // series and values, as /metrics writes them
   uint64_t more_metrics = 0;                        // series that were left out
-  std::vector<std::string> warnings = {};  // as `problems`; missing in release 0.5 and earlier
+  std::vector<std::string> warnings = {};           // as `problems`
   std::string log_level = {};  // empty if it is fixed; missing in release 0.11 and earlier
   MSGPACK_DEFINE_MAP(name, version, ready, problems, metrics, more_metrics, warnings, log_level);
 };
@@ -142,14 +139,12 @@ struct MemberReport {
   std::optional<double> certificate_days = {};  // this and the next two: as in ManagerStats
   std::optional<double> certificate_warning_days = {};
   std::vector<std::string> setting_problems = {};
-  std::string cluster = {};  // this and the next: missing in release 0.3 and earlier
+  std::string cluster = {};
   ProgramReport program = {};
-  // The following are missing in release 0.4 and earlier.
   std::vector<ReportedStuck> stuck = {};
   uint64_t more_stuck = 0;                      // routes that were left out
   std::optional<ReportedCalls> in_flight = {};  // see ReportsQuestion::calls
   bool denied = false;  // `error` comes from its access rules, and says nothing about its health
-  // The following are missing in release 0.5 and earlier.
   uint64_t blocked_io_threads = 0;
   std::map<std::string, uint64_t> stuck_actors = {};  // as ActorStats::stuck_by_name
   uint64_t more_stuck_actors = 0;

@@ -55,7 +55,6 @@ absl::Status JoinReasons(const absl::Status& reason, absl::string_view next,
                        absl::StrCat(PublicReason(reason), "; ", public_next));
 }
 
-// Consoles of release 0.9 show the message up to its first ": ".
 absl::Status EtcdFinding(const std::string& kind, absl::string_view details) {
   return WithErrorKind(absl::UnavailableError(absl::StrCat(kind, ": ", details)), kind);
 }
@@ -345,7 +344,7 @@ void NodeParts::HoldMarkers() {
       const Name name = *subscription.Marker();
       auto& [holder, held] = former[name];
       if (holder == nullptr) {
-        // Senders of release 0.3.0 know no markers, but skip an entry that drains.
+        // Mark it as draining, so that no sender takes it for an actor.
         WantedName marker{
             .name = name,
             .holding = Holding::kShared,
@@ -464,8 +463,7 @@ absl::Status NodeParts::SharedPrefixProblem() const {
 }
 
 // A member that is registered in our etcd uses that etcd. If it states another id, etcd was restored,
-// and that member has yet to notice, or runs release 0.9 and never will. Leave ours out meanwhile, so
-// that no member of either release finds a difference.
+// and that member has yet to notice. Leave ours out meanwhile, so that no member finds a difference.
 ComparedSettings NodeParts::OwnSettings() const {
   const std::string id = directory().BackendId();
   const std::shared_ptr<const MembershipView> view = members_->View(),
@@ -478,9 +476,7 @@ ComparedSettings NodeParts::OwnSettings() const {
     return theirs.contains("etcd") && theirs.at("etcd") != id;
   };
   const bool hides_id = id.empty() || std::ranges::any_of(view->members, is_outdated);
-  ComparedSettings settings = ComparedSettingsOf(options_, manager_, hides_id ? "" : id);
-  OmitRestoredFolders(settings, manager_, *view);
-  return settings;
+  return ComparedSettingsOf(options_, manager_, hides_id ? "" : id);
 }
 
 absl::Status NodeParts::Ready() const {

@@ -39,8 +39,7 @@ struct OfferedHandlers {
   MSGPACK_DEFINE_MAP(handlers, more, signature);
 };
 
-// Asks for one handler instead of the list, or for one type of message. A node of release 0.2.0 or
-// earlier ignores it, and responds with the list.
+// Asks for one handler instead of the list, or for one type of message.
 struct SignatureQuery {
   uint16_t handler = 0;
   std::string subroute = {};

@@ -125,7 +125,6 @@ class Transport {
   virtual bool CanGather() const { return false; }
   // Copies what a pending write still needs of its tails. True: their memory may now be freed.
   virtual bool CopyUnwrittenTails() { return false; }
-  virtual bool CanSplice() const { return false; }  // has no effect
   // As Write, but on any thread, while the caller keeps the I/O thread from calling Write and from
   // destroying the transport. `unlock` ends that, and is called before the system call, unless the
   // transport is closing. May be called only if CanWriteDirectly.

@@ -15,7 +15,7 @@ inline absl::Status SystemStoppedError() {
 }
 
 inline constexpr absl::string_view kMailboxFullUrl = "grid/mailbox-full";
-// Release 0.9.0 sends and recognizes only this text, so each such rejection must still contain it.
+// A peer without extensions gets no payloads, so each such rejection must contain this text.
 inline constexpr absl::string_view kMailboxIsFull = ": the mailbox is full";
 
 inline absl::Status MailboxFullError(absl::string_view text) {
@@ -29,7 +29,7 @@ inline bool IsMailboxFull(const absl::Status& rejection) {
          absl::StrContains(rejection.message(), kMailboxIsFull);
 }
 
-// What a member knows of a target that it does not have. Release 0.8 and earlier say nothing.
+// What a member knows of a target that it does not have.
 enum class TargetFate { kUnknown, kEnded, kRegisteredAgain };
 
 inline constexpr absl::string_view kFateUrl = "grid/fate";

@@ -19,7 +19,7 @@ namespace grid::internal {
 inline constexpr char kPatternsPath[] = "grid-patterns";
 inline constexpr char kPattern[] = "grid-pattern";
 // An attribute: the entry is a subscription of ActorContext::Subscribe. A later registration of its
-// name replaces it. The value is the actor's first epoch in hex, or "true" up to release 0.8.
+// name replaces it. The value is the actor's first epoch in hex.
 inline constexpr char kFollowsActor[] = "grid-follows-actor";
 
 inline bool IsPattern(std::string_view filter) {

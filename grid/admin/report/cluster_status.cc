@@ -4,6 +4,7 @@
 #include <boost/json/array.hpp>
 #include <chrono>
 #include <cmath>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -12,7 +13,6 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -31,11 +31,6 @@
 
 namespace grid::admin {
 namespace {
-
-// Every later release sets this field.
-bool IsOfRelease09OrEarlier(const internal::DirectoryReport& report) {
-  return !report.public_texts.has_value();
-}
 
 using internal::ClusterReport;
 using internal::MemberReport;
@@ -121,54 +116,14 @@ std::string QuotedList(const std::vector<std::string>& names) {
   });
 }
 
-// --- Reports of release 0.9 and earlier, whose errors have no kinds ---
-
-bool IsRefusalByText(const internal::ReportedLink& link) {
-  for (const char* by_proxy : {"HTTP 502", "HTTP 503", "HTTP 504"}) {
-    if (absl::StartsWith(link.error, absl::StrCat("the server answered ", by_proxy))) return false;
-  }
-  for (const char* end :
-       {": end of stream", ": stream truncated", ": Connection reset by peer", ": Broken pipe"}) {
-    if (absl::StartsWith(link.error, "the ") && absl::EndsWith(link.error, end)) return false;
-  }
-  return link.refused.value_or(absl::StartsWith(link.error, "refused: "));
-}
-
-const char* KindOfRefusalByText(const std::string& error) {
-  const auto has = [&](const char* word) { return absl::StrContains(error, word); };
-  return has("token")                       ? internal::kTokenIsRefused
-         : has("TLS") || has("certificate") ? internal::kTlsFails
-                                            : internal::kConnectionIsRefused;
-}
-
-std::string PublicReasonByText(std::string reason) {
-  reason = reason.substr(0, reason.find(" (", reason.find(" does not list this node, ")));
-  const size_t colon = reason.find(
-      ": ", std::min(reason.find("can't join through "), reason.find(" does not tell its ")));
-  if (colon == std::string::npos) return reason;
-  return reason.substr(0, colon + 2) + KindOfRefusalByText(reason.substr(colon));
-}
-
-internal::PublicTexts PublicTextsByText(const internal::DirectoryReport& directory) {
-  const auto kind = [](const std::string& error) { return error.substr(0, error.find(": ")); };
-  internal::PublicTexts texts{.problem = PublicReasonByText(directory.problem),
-                              .etcd_problem = kind(directory.etcd_problem)};
-  for (const std::string& error : directory.discovery) texts.discovery.push_back(kind(error));
-  return texts;
-}
-
 // --- Findings ---
-
-bool WasRefused(const internal::ReportedLink& link) {
-  return link.kind.has_value() ? link.refused.value_or(false) : IsRefusalByText(link);
-}
 
 // The advice for a member that is down or absent. `start`: "start" or "restart".
 std::string AdviceOnMissing(const MemberReports& reports, const std::string& member,
                             const char* start) {
   for (const MemberReport& other : reports.members) {
     for (const internal::ReportedLink& link : other.links) {
-      if (link.peer == member && WasRefused(link))
+      if (link.peer == member && link.refused)
         return "its address responds, but the connection fails, as stated below";
     }
   }
@@ -205,7 +160,6 @@ std::map<std::string, internal::SettingDifference> DifferencesOf(const ClusterRe
                           !members.contains(reports.members.front().member);
   for (const ReportedMember& member : report.members) members.insert(member.name);
   std::map<std::string, internal::ComparedSettings> settings;
-  internal::ComparedSettings read_once;  // by members of release 0.9
   for (const MemberReport& member : reports.members) {
     if (is_outside && !is_plain(member)) continue;
     if (!members.contains(member.member) && &member != &reports.members.front()) continue;
@@ -213,15 +167,8 @@ std::map<std::string, internal::SettingDifference> DifferencesOf(const ClusterRe
     settings[member.member] = directory.settings;
     settings[member.member].insert(directory.newer_settings.begin(),
                                    directory.newer_settings.end());
-    if (IsOfRelease09OrEarlier(directory))
-      read_once.insert(directory.settings.begin(), directory.settings.end());
   }
-  auto differences = internal::DescribeDifferences(settings, reports.is_public);
-  for (auto& [key, difference] : differences) {
-    if (key.starts_with('/') && read_once.contains(key))
-      difference.text += "; a member of release 0.9 reads the id again only at a restart";
-  }
-  return differences;
+  return internal::DescribeDifferences(settings, reports.is_public);
 }
 
 struct Finding {
@@ -259,9 +206,10 @@ std::map<std::string, std::string> AbsentMembers(const ClusterReport& report,
 // the one that dials. A member that is only down has its own line.
 void AddRefusals(const MemberReport& dialler, const std::set<std::string>& members,
                  Findings& findings) {
-  const auto refusals = static_cast<size_t>(absl::c_count_if(dialler.links, WasRefused));
+  const auto refusals = static_cast<size_t>(
+      absl::c_count_if(dialler.links, std::mem_fn(&internal::ReportedLink::refused)));
   for (const internal::ReportedLink& link : dialler.links) {
-    if (!WasRefused(link)) continue;
+    if (!link.refused) continue;
     findings.push_back(
         About(dialler.member, absl::StrCat("can't connect to ", internal::Quoted(link.peer), ": ",
                                            internal::Quoted(link.error))));
@@ -581,18 +529,11 @@ MemberReports ForPublicPage(MemberReports reports) {
   for (MemberReport& member : reports.members) {
     if (!member.error_kind.empty()) member.error = member.error_kind;
     internal::DirectoryReport& directory = member.directory;
-    // The reason why an older member's program is not ready may be that of its node.
-    if (!directory.public_texts.has_value() && !directory.problem.empty()) {
-      for (std::string& problem : member.program.problems) problem = PublicReasonByText(problem);
-    }
-    internal::PublicTexts texts = directory.public_texts.value_or(PublicTextsByText(directory));
+    internal::PublicTexts texts = directory.public_texts.value_or(internal::PublicTexts());
     directory.problem = std::move(texts.problem);
     directory.etcd_problem = std::move(texts.etcd_problem);
     directory.discovery = std::move(texts.discovery);
-    for (internal::ReportedLink& link : member.links) {
-      link.refused = WasRefused(link);
-      link.kind = link.error = link.kind.value_or(KindOfRefusalByText(link.error));
-    }
+    for (internal::ReportedLink& link : member.links) link.error = link.kind;
   }
   reports.is_public = true;
   return reports;

@@ -10,8 +10,7 @@
 namespace grid::admin {
 
 // Continues a sentence after the name of a node that does not know the request.
-inline constexpr char kListsNoCalls[] =
-    "can't list its calls: that needs release 0.5.0 or later, and a Node or a grid::Admin";
+inline constexpr char kListsNoCalls[] = "can't list its calls: that needs a Node or a grid::Admin";
 
 // Stuck calls come first, then the oldest. Lines below the table say which calls are missing.
 std::string InFlightText(const internal::MemberReports& reports);

@@ -56,7 +56,7 @@ struct Outcome {
   bool reserved = false;
   uint64_t earlier = 0;
   std::vector<RefusedClaim> refused = {};
-  uint32_t lease_ms = 0;               // LeaseGrant::lease; missing in release 0.3 and earlier
+  uint32_t lease_ms = 0;               // LeaseGrant::lease
   bool followed = false;               // of a registration: DirectoryBackend::has_followers
   std::vector<std::string> late = {};  // of a confirmation
   MSGPACK_DEFINE_MAP(code, text, fresh, count, entry, holder, keeper, table, reserved, earlier,
@@ -103,11 +103,10 @@ struct DeregisterMessage {
 };
 struct WatchMessage {
   std::string selector = {};
-  bool follow = true;  // false: the stream ends after the first event
-  bool cache = false;  // WatchUse::kCache; missing in release 0.4 and earlier
-  // WatchUse::kFeed: its selector. `selector` then matches nothing, for leaders up to release 0.7.
-  std::string feed = {};
-  bool confirms = false;  // the reader confirms marks; missing in release 0.8 and earlier
+  bool follow = true;     // false: the stream ends after the first event
+  bool cache = false;     // WatchUse::kCache
+  std::string feed = {};  // WatchUse::kFeed: the selector once more
+  bool confirms = false;  // the reader confirms marks
   bool patterns = false;  // WatchUse::kPatterns
   MSGPACK_DEFINE_MAP(selector, follow, cache, feed, confirms, patterns);
 };
@@ -127,7 +126,7 @@ struct WatchEventMessage {
   bool incomplete = false;  // of kAll: see DirectoryBackend::complete
   // The watch ends, as the directory is kept by that host; at most one. Without entries.
   std::vector<std::string> keeper = {};
-  bool feed = false;                // confirms WatchMessage::feed
+  bool feed = false;                // confirms WatchMessage::feed, for release 0.11
   uint64_t follower = 0, mark = 0;  // a mark follows the entries (SubscriptionConfirmer); 0: none
   MSGPACK_DEFINE_MAP(kind, more, entries, incomplete, keeper, feed, follower, mark);
 };

@@ -74,7 +74,6 @@ struct DiskThreads {
 
 struct KnownFolder {
   StateFolder last = {};
-  std::string first_id = {};
   bool lacks_id = false;  // at the last reread
   pid_t reader = 0;  // the process whose reread is in flight; a forked child has no such thread
   std::chrono::steady_clock::time_point read_at = std::chrono::steady_clock::now();
@@ -139,11 +138,7 @@ absl::StatusOr<std::shared_ptr<boost::asio::io_context>> OpenStateFolder(
     lock.lock();
     if (opened.known.size() < kMaxFolderIds && path.size() <= kMaxFolderPathBytes)
       opened.known.try_emplace(path);
-    if (found.ok() && opened.known.contains(path)) {
-      KnownFolder& entry = opened.known[path];
-      entry.last = *found;
-      if (entry.first_id.empty()) entry.first_id = found->id;
-    }
+    if (found.ok() && opened.known.contains(path)) opened.known[path].last = *found;
   }
   return std::shared_ptr<boost::asio::io_context>(threads, &threads->io);
 }
@@ -172,7 +167,6 @@ std::map<std::string, StateFolder> StateFolders() {
   for (auto& entry : opened.known) {
     KnownFolder& known = entry.second;
     folders[entry.first] = known.last;
-    folders[entry.first].first_id = known.first_id;
     if (known.reader == getpid() || now < known.read_at + kShortestRereadInterval) continue;
     known.read_at = now;
     // Use a thread that no save needs and no destructor joins, because the mount may hang.

@@ -16,8 +16,7 @@ namespace grid::internal {
 inline constexpr char kMissingFolderId[] = "missing";
 
 struct StateFolder {
-  std::string id = {};        // empty: it never had one
-  std::string first_id = {};  // the id when a store first opened the folder
+  std::string id = {};  // empty: it never had one
 };
 
 // Notes the folder's id, and returns the context of the threads that wait for its disk. The last

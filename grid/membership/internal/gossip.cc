@@ -99,7 +99,7 @@ GossipAnswer Gossip::OnMessage(const std::string& from, bool from_client, Gossip
   roster_.Hear(std::move(message.facts), parcel.number);
   if (!from_client) {
     if (Known* const known = roster_.Find(from)) {
-      // Its release was replaced by one that talks.
+      // It has been restarted with a directory, and so with gossip.
       if (known->contact.last == Contact::End::kNotSpoken) known->contact = {};
       known->contact.met = true;
     }
@@ -135,7 +135,7 @@ void Gossip::OnNoAnswer(const std::string& from, Contact::End why) {
   if (!contact.failed()) {
     joined_ = true;
     last_answer_ = running_;
-    // It was there with a later release, and came back with an earlier one.
+    // Declare it down, because it has been restarted with `--directory none`.
     if (why == Contact::End::kNotSpoken && known->alive()) roster_.Judge(*known, kDownStanding);
     return;
   }

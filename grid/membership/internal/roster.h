@@ -65,7 +65,7 @@ struct Contact {
     kRefused,    // it is there, and takes no calls: it drains
     kSilent,     // no answer in time
     kLost,       // there was no connection
-    kNotSpoken,  // the peer serves no gossip, whatever its release
+    kNotSpoken,  // the peer serves no gossip
   };
   End last = End::kNone;  // how the last attempt to talk to it has ended
   bool met = false;       // it has answered, or talked to us

@@ -42,7 +42,7 @@ WireTime ToWireTime(WallTime time);
 // authenticated yet.
 inline constexpr size_t kMaxHandshakeBytes = size_t{64} << 10;
 
-// Releases up to 0.5.0 match the next two texts, so they must not change.
+// Peers match the next two texts, so they must not change.
 // Part of the reason of the refusal kSameNameRefusal.
 inline constexpr std::string_view kSameName = "another process has the same name";
 // The reason in the close frame of a connection whose place another one has taken.

@@ -388,12 +388,12 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   if (unlisted() && cause != kCloseReplaced) core_->OnUnlistedGone(*this);
   lost.serving.reset();
   if (!redial) return;
-  // The fallback for releases up to 0.5.0, which do not send CloseCode::kReplaced.
-  const bool replaced_by_old_release = absl::StrContains(why.message(), Piece(kReplaced));
+  // Match the text too, because a peer without extensions does not send CloseCode::kReplaced.
+  const bool replaced_by_text = absl::StrContains(why.message(), Piece(kReplaced));
   // A node that accepts and closes at once is not dialed in a tight loop, and neither do two clients
   // with one name evict each other in one.
   const Timeouts& timeouts = context_.options.timeouts;
-  const bool evicted = cause == kCloseReplaced || replaced_by_peer || replaced_by_old_release;
+  const bool evicted = cause == kCloseReplaced || replaced_by_peer || replaced_by_text;
   const bool worked = lasted >= (evicted ? timeouts.redial_max : timeouts.redial_min / 8);
   home_.loop().Post([self = shared_from_this(), worked] { self->Connect(worked); });
 }

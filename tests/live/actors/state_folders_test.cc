@@ -25,8 +25,6 @@
 #include <thread>
 
 #include "grid/directory/state_store.h"
-#include "grid/manager.h"
-#include "grid/node/compared_settings.h"
 #include "tests/directory/parsed_name.h"
 #include "tests/temp_dir.h"
 
@@ -71,30 +69,6 @@ TEST(StateFoldersTest, TheIdFollowsAnUnmountAndAMount) {
     Require(IdOf(emptied) != id);
     fs::rename(emptied + ".shared/!id", emptied + "/!id");
     Await([&] { return IdOf(emptied) == id; });
-  });
-}
-
-TEST(StateFoldersTest, ANewIdIsOmittedOnlyBesideAnOlderMemberThatStatesTheFormerOne) {
-  InOwnProcess([](const std::string& folder) {
-    const auto store = *MakeFolderStateStore(folder);
-    const Manager manager(ManagerOptions{.local = "http://127.0.0.1:1"});
-    const std::string former = IdOf(folder);
-    const auto is_stated_beside = [&](const std::string& id, bool older) {
-      std::string text = internal::SettingsText({{folder, id}});
-      if (older) text.resize(text.rfind(')'));
-      const MembershipView view{
-          .members = {
-              {.name = "http://b:1", .attributes = {{internal::kSettingsAttribute, text}}}}};
-      internal::ComparedSettings settings = internal::ComparedSettingsOf({}, manager);
-      internal::OmitRestoredFolders(settings, manager, view);
-      return settings.contains(folder);
-    };
-    Require(is_stated_beside(former, true));
-    Require(store->Save(N("r/k/a"), 1, "7", asio::use_future).get().ok());
-    fs::remove(folder + "/!id");
-    Await([&] { return IdOf(folder) != former; });
-    Require(!is_stated_beside(former, true));
-    Require(is_stated_beside(former, false) && is_stated_beside("another", true));
   });
 }
 

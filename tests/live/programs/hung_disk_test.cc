@@ -158,18 +158,6 @@ TEST_F(HungDiskTest, ANodeWithoutAFreeWorkerReportsItsCallsAndLimits) {
               HasSubstr(R"("subroute":"disk7")"));
 }
 
-TEST_F(HungDiskTest, GridctlSaysThatAnOlderNodeListsNoCalls) {
-  Manager older(OneWorker(names_.node));
-  const auto report = [](const internal::ReportsQuestion&) {
-    return internal::MemberReports{.members = {{.version = "0.4.0"}}};
-  };
-  ASSERT_EQ(internal::kMemberReports.Register(older, report), absl::OkStatus());
-  ASSERT_EQ(older.StartListening().status(), absl::OkStatus());
-  const Result result = Gridctl({"calls"});
-  EXPECT_EQ(result.status, 1);
-  EXPECT_THAT(result.err, OneLineWith("needs release 0.5.0"));
-}
-
 TEST_F(HungDiskTest, ABlockedIoThreadFailsReadiness_UntilItIsRepaired) {
   const auto log = std::make_shared<testing::CaptureLog>(RealClock());
   NodeOptions options{.local = names_.node, .directory = "none"};

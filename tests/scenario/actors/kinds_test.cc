@@ -20,34 +20,6 @@
 namespace grid {
 namespace {
 
-// Registers what a release has that knows no starts of isolated actors.
-class OldRelease final : public Registrar {
- public:
-  explicit OldRelease(Registrar& all) : all_(all) {}
-
-  absl::Status RegisterSingle(SingleSpec spec, SingleFunction function) override {
-    return Single(std::move(spec), std::move(function));
-  }
-  absl::Status RegisterSingle(SingleSpec spec, SingleCoroutine function) override {
-    return Single(std::move(spec), std::move(function));
-  }
-  absl::Status RegisterSingle(SingleSpec spec, SingleStarter function) override {
-    return Single(std::move(spec), std::move(function));
-  }
-  absl::Status RegisterStream(StreamSpec, StreamFunction) override { return absl::OkStatus(); }
-  absl::Status RegisterStream(StreamSpec, StreamCoroutine) override { return absl::OkStatus(); }
-  absl::Status RegisterStream(StreamSpec, StreamStarter) override { return absl::OkStatus(); }
-
- private:
-  template <typename Function>
-  absl::Status Single(SingleSpec spec, Function function) {
-    if (spec.id.value() == internal::kActorStartIsolated.id().value()) return absl::OkStatus();
-    return all_.RegisterSingle(std::move(spec), std::move(function));
-  }
-
-  Registrar& all_;
-};
-
 class KindsTest : public ::testing::Test {
  protected:
   struct Node {
@@ -114,8 +86,7 @@ class KindsTest : public ::testing::Test {
       };
     }
     node.kinds = std::make_unique<KindHost>(std::move(table), *node.actors, std::move(kinds));
-    OldRelease old(manager);
-    ASSERT_TRUE(node.kinds->Serve(number == old_ ? static_cast<Registrar&>(old) : manager).ok());
+    ASSERT_TRUE(node.kinds->Serve(manager).ok());
     node.starter =
         std::make_unique<KindStarter>(*node.names, *node.members, manager,
                                       KindStarterOptions{.io = &cluster_->io(),
@@ -148,7 +119,6 @@ class KindsTest : public ::testing::Test {
             .placement = Placement::On(cluster_->name(on))};
   }
 
-  int old_ = -1;                       // a node of a release that can't be asked to isolate
   std::vector<std::string> isolated_;  // what was started so, and who has asked
   std::unique_ptr<CheckedCluster> cluster_;
   std::unique_ptr<LocalDirectory> table_;
@@ -209,26 +179,21 @@ TEST_P(KindsWithAndWithoutExtensionsTest, AStartMayAskForAProcessOfItsOwn) {
 }
 
 TEST_F(KindsTest, WhoCannotIsolateIsPassedOver_AndSaysWhatToDo) {
-  for (const int old : {-1, 1}) {
-    old_ = old;
-    isolated_.clear();
-    Make(true);
-    StartRequest request = Worker("1", 1);
-    request.placement = Placement::On(cluster_->name(1)).Isolated();
-    const absl::Status refused = Start(0, request).status();
-    EXPECT_EQ(refused.code(), absl::StatusCode::kUnimplemented) << refused;
-    EXPECT_EQ(DeliveryOf(refused), Delivery::kRejected) << refused;
-    EXPECT_NE(refused.message().find("without isolated(...)"), absl::string_view::npos) << refused;
-    for (const char* key : {"2", "3", "4"}) {
-      request = {.name = *Name::Parse(std::string("test/worker/") + key),
-                 .placement = Placement::RoundRobin().Isolated()};
-      const auto started = Start(0, request);
-      ASSERT_TRUE(started.ok()) << started.status();
-      EXPECT_EQ(started->member, cluster_->name(2));
-    }
-    EXPECT_EQ(isolated_.size(), 3u);
-    Clear();
+  Make(true);
+  StartRequest request = Worker("1", 1);
+  request.placement = Placement::On(cluster_->name(1)).Isolated();
+  const absl::Status refused = Start(0, request).status();
+  EXPECT_EQ(refused.code(), absl::StatusCode::kUnimplemented) << refused;
+  EXPECT_EQ(DeliveryOf(refused), Delivery::kRejected) << refused;
+  EXPECT_NE(refused.message().find("without isolated(...)"), absl::string_view::npos) << refused;
+  for (const char* key : {"2", "3", "4"}) {
+    request = {.name = *Name::Parse(std::string("test/worker/") + key),
+               .placement = Placement::RoundRobin().Isolated()};
+    const auto started = Start(0, request);
+    ASSERT_TRUE(started.ok()) << started.status();
+    EXPECT_EQ(started->member, cluster_->name(2));
   }
+  EXPECT_EQ(isolated_.size(), 3u);
 }
 
 TEST_F(KindsTest, AMemberThatCannotBeReachedIsPassedOver) {

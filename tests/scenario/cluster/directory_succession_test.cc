@@ -341,23 +341,5 @@ TEST_F(DirectoryHostsTest, AHostThatLeadsWithoutAnElectionGetsNoRival) {
   EXPECT_EQ(outcome.value()->keeper, std::vector<std::string>{cluster_.name(1)});
 }
 
-// Their responses name neither themselves nor their voters, and give the vote as an index.
-TEST_F(DirectoryHostsTest, AHostDoesNotStandWhileOlderVotersFollowAnother) {
-  const auto followed = std::make_shared<int32_t>(1);
-  const auto vote = [followed](const internal::VoteRequest& request,
-                               RequestContext&) -> absl::StatusOr<internal::VoteResponse> {
-    return internal::VoteResponse{.granted = request.wanted, .vote_index = *followed};
-  };
-  for (const int node : {1, 2}) {
-    ASSERT_TRUE(internal::kDirectoryVote
-                    .Register(cluster_.manager(node), vote, {.run_on = RunOn::kIoThread})
-                    .ok());
-  }
-  Serve(0);
-  EXPECT_FALSE(BecomesLeader(0));
-  *followed = -1;
-  EXPECT_TRUE(BecomesLeader(0)) << cluster_.LogText();
-}
-
 }  // namespace
 }  // namespace grid

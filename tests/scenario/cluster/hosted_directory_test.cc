@@ -521,25 +521,6 @@ TEST_F(ReregistrationBatchTest, AnOversizedBatchRegistersNothing) {
   EXPECT_EQ(server_->Stats().entries, internal::kClaimsPerBatch);
 }
 
-TEST_F(ReregistrationBatchTest, AnOlderLeaderGetsTheRegistrationsOneByOne) {
-  const auto serve = [](const internal::RegisterMessage& message,
-                        RequestContext&) -> absl::StatusOr<internal::Outcome> {
-    if (message.claim == 2) return internal::ToOutcome(absl::NotFoundError("too late"));
-    internal::Outcome outcome;
-    outcome.entry = {.name = message.name,
-                     .epoch = message.claim,
-                     .member = "http://node1:9000",
-                     .incarnation = message.incarnation};
-    return outcome;
-  };
-  ASSERT_TRUE(internal::kDirectoryRegister.Register(cluster_.manager(0), serve).ok());
-  const BatchResult result = Reregister({"r/k/a", "r/k/b", "r/k/c"});
-  ASSERT_TRUE(result.ok()) << result.status();
-  EXPECT_EQ(result->at(0), absl::OkStatus());
-  EXPECT_EQ(result->at(1).code(), absl::StatusCode::kNotFound);
-  EXPECT_EQ(result->at(2), absl::OkStatus());
-}
-
 class HostedFaultsTest : public DirectoryContract {};
 
 // Whatever happens to members and server: of one name there is never more than one token that is

@@ -283,8 +283,13 @@ TEST(RosterDepartures, AreOrderlyStopsAndRemovals_ButNoCrashesAndNoListedMembers
   ASSERT_TRUE(roster.List("added", true).ok());
   roster.SetTime(kStart + seconds(5), seconds(5));
   ASSERT_TRUE(roster.List("removed", false).ok());
-  for (const char* name : {"seed", "added", "stopped", "crashed-in-its-stop", "crashed"})
+  for (const char* name : {"crashed-in-its-stop", "crashed"})
     roster.Hear({Standing(name, 1, kDownStanding)}, 2);
+  for (const char* name : {"seed", "added", "stopped"}) {
+    Fact left = Standing(name, 1, kDownStanding);
+    left.value = "left";
+    roster.Hear({left}, 2);
+  }
   // The others may miss the attributes of a member that leaves right after it has changed them.
   Roster leaver({.self = "left"}, kStart);
   leaver.Leave();

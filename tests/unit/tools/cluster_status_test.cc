@@ -278,8 +278,8 @@ TEST(ClusterStatusTest, AbsentMembersBlockedThreadsAndStuckActorsAreProblems_And
   EXPECT_EQ(status.at("members").at(1).at("stuck_actors").at("store/volume/2"), 306'000);
 }
 
-TEST(ClusterStatusTest, NamesARefusedDialByItsFlag_AndByItsTextOnlyWithoutAFlag) {
-  const auto is_named = [](const char* error, std::optional<bool> refused) {
+TEST(ClusterStatusTest, NamesARefusedDialByItsFlag) {
+  const auto is_named = [](const char* error, bool refused) {
     internal::MemberReports told = Told();
     told.members[0].links = {{.peer = "http://c:1", .error = error, .refused = refused}};
     return ::testing::Value(ProblemsOf(Report(), told),
@@ -287,12 +287,6 @@ TEST(ClusterStatusTest, NamesARefusedDialByItsFlag_AndByItsTextOnlyWithoutAFlag)
   };
   EXPECT_TRUE(is_named("another wording", true));
   EXPECT_FALSE(is_named("refused: by a proxy", false));
-  EXPECT_TRUE(is_named("refused: invalid token", std::nullopt));
-  EXPECT_FALSE(is_named("connecting: Connection refused", std::nullopt));
-  // Release 0.9 takes a proxy without a server for a refusal.
-  EXPECT_FALSE(is_named("the HTTP upgrade: end of stream", true));
-  EXPECT_FALSE(is_named("the server answered HTTP 502: Bad Gateway", true));
-  EXPECT_TRUE(is_named("the server answered HTTP 500", true));
 }
 
 TEST(ClusterStatusTest, AMemberThatHasLeftIsAWarningAfterTenSeconds_UnlessAListNamesIt) {
@@ -308,7 +302,7 @@ TEST(ClusterStatusTest, AMemberThatHasLeftIsAWarningAfterTenSeconds_UnlessAListN
   EXPECT_THAT(ClusterStatusText(report, kNow, told), Not(HasSubstr("warning")));
 }
 
-TEST(ClusterStatusTest, PublicPagesTakeTheKindsOfAReport_AndCensorOlderReportsByTheirPhrases) {
+TEST(ClusterStatusTest, PublicPagesTakeTheKindsOfAReport) {
   internal::MemberReports told;
   told.members.push_back({.member = "a", .error = "no rule for SECRET", .error_kind = "denied"});
   told.members.push_back({.member = "b"});
@@ -318,19 +312,9 @@ TEST(ClusterStatusTest, PublicPagesTakeTheKindsOfAReport_AndCensorOlderReportsBy
                                .public_texts = {{"kind 1", "kind 2", {"kind 3"}}}};
   told.members[1].links = {{.peer = "a", .error = "SECRET", .refused = true, .kind = "kind 4"}};
   told.members[1].program.problems = {"is not ready: x does not tell its y: own reason"};
-  for (const std::string old :
-       {"can't join through http://a:1: HTTP 403: SECRET",
-        "Consul service x does not list this node, so it is lost (Consul service x: SECRET)",
-        "no leader, because http://a:1 does not tell its voters: refused: SECRET"}) {
-    told.members.push_back({.member = "old", .program = {.problems = {"is not ready: " + old}}});
-    told.members.back().directory = {
-        .problem = old, .discovery = {"x: SECRET"}, .etcd_problem = "etcd is unreachable: SECRET"};
-    told.members.back().links = {{.peer = "a", .error = "refused: SECRET"}};
-  }
   const std::string page = ClusterStatusText(MembersThatReport(told), kNow, ForPublicPage(told));
   EXPECT_THAT(page, Not(HasSubstr("SECRET")));
-  for (const char* shown : {"kind 1", "kind 2", "kind 3", "kind 4", "y: own reason",
-                            "can't join through http://a:1: ", "etcd is unreachable"})
+  for (const char* shown : {"kind 1", "kind 2", "kind 3", "kind 4", "y: own reason"})
     EXPECT_THAT(page, HasSubstr(shown));
   EXPECT_EQ(ForPublicPage(told).members[0].error, "denied");
 }

@@ -22,7 +22,7 @@ TEST(InFlightTableTest, ListsStuckCallsFirst_AndSaysWhichCallsAreMissing) {
   reports.members = {{.member = "a", .in_flight = idle},
                      {.member = "b", .in_flight = hung},
                      {.member = "c", .error = "timeout"},
-                     {.member = "d", .version = "0.4.0"}};
+                     {.member = "d"}};
   EXPECT_THAT(
       InFlightText(reports),
       ::testing::StartsWith(
@@ -32,7 +32,7 @@ TEST(InFlightTableTest, ListsStuckCallsFirst_AndSaysWhichCallsAreMissing) {
           "4 more are not listed\n"
           "a got no response from 1 of its I/O threads, whose calls are missing\n"
           "c did not report: timeout\n"
-          "d can't list its calls: that needs release 0.5.0"));
+          "d can't list its calls: that needs a Node"));
   const boost::json::object list = InFlightJson(reports);
   EXPECT_EQ(list.at("calls").at(0).at("time_left_ms"), -800);
   EXPECT_TRUE(list.at("calls").at(1).at("time_left_ms").is_null());

@@ -481,15 +481,6 @@ void KindStarter::Core::OnAnswer(const Operation& operation, absl::StatusOr<Star
   absl::Status status = answer.ok() ? StatusOf(*answer, member) : answer.status();
   if (!answer.ok() && operation->client != nullptr)
     status = internal::ExplainForwardingError(status);
-  if (!answer.ok() && absl::IsUnimplemented(status) && operation->isolated()) {
-    // It has no kActorStartIsolated.
-    status = WithDelivery(
-        absl::UnimplementedError(absl::StrCat(
-            member,
-            " runs an older release that isolates actors only if their Kind says so: ask for ",
-            "a placement without isolated(...)")),
-        Delivery::kRejected);
-  }
   if (status.ok()) {
     const bool already = answer->what == StartAnswer::kAlreadyRunning;
     if (!already) {

@@ -309,8 +309,7 @@ void Reviver::OnShared(const std::string& member, OtherHost sent,
   if (host == other_hosts_.end() || host->second.incarnation != sent.incarnation) return;
   host->second.sending = false;
   if (absl::IsPermissionDenied(result.status())) Warn("actors at " + member, result.status());
-  // Skip a host of 0.7.0, which has no such handler. The timer repeats after any other error.
-  if (!result.ok() && !absl::IsUnimplemented(result.status())) return;
+  if (!result.ok()) return;  // the timer repeats the request
   host->second.cursor = sent.cursor;
   ShareLost();
 }

@@ -61,7 +61,7 @@ struct StartAnswer {
   std::string placement = {};
   // With kFailed, after StartMessage::supervised: the caller must ask again after this time.
   uint32_t pause_ms = 0;
-  bool exclusive = false;  // with kStarted: the name is; missing up to release 0.7
+  bool exclusive = false;  // with kStarted: the name is exclusive
   MSGPACK_DEFINE_MAP(what, member, epoch, code, text, delivery, placement, pause_ms, exclusive);
 };
 StartAnswer ToAnswer(StartAnswer::What what, const absl::Status& status, Delivery delivery);

@@ -5,7 +5,7 @@
 //
 // A subscriber's queue is sent over the topic stream to its member, with many messages in flight.
 // Where there is no such stream, it is sent one message at a time, as a Gather does: at first, while
-// the member is unreachable, to a member of an older release, and with deduplication. After a
+// the member is unreachable, and with deduplication. After a
 // failure, the Outbox says whether and when a subscriber is tried again. PublisherOptions::slow is
 // the rule for a queue that gets too long.
 //

@@ -108,7 +108,7 @@ class TopicStream {
 
  private:
   // After a stream has failed, messages go one by one for so long. A member that has refused the
-  // stream runs an older release, or has too many.
+  // stream has too many.
   static constexpr std::chrono::seconds kReopenAfterLoss{1}, kReopenAfterRefusal{60};
   // A topic is busy at a member with so many publications or deliveries within this time.
   static constexpr size_t kBusyPublications = 16, kBusyDeliveries = 64;

@@ -52,7 +52,7 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
     const bool feed = sink_.use() == WatchUse::kFeed;
     absl::StatusOr<WatchReaderStream> stream =
         kDirectoryWatch.Open(server,
-                             {.selector = feed ? Selector().ToString() : selector.ToString(),
+                             {.selector = selector.ToString(),
                               .follow = follow_,
                               .cache = sink_.use() == WatchUse::kCache,
                               .feed = feed ? selector.ToString() : "",
@@ -111,10 +111,6 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
                                            : "the directory leader has changed",
                             keeper);
     }
-    if (sink_.use() == WatchUse::kFeed && !message.feed) {
-      return WithDelivery(absl::InvalidArgumentError("the directory leader's release has no feeds"),
-                          Delivery::kRejected, /*remote=*/true);
-    }
     std::vector<Entry> entries;
     for (EntryMessage& part : message.entries) {
       absl::StatusOr<Entry> entry = FromMessage(std::move(part));
@@ -122,8 +118,7 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
       entries.push_back(*std::move(entry));
     }
     if (message.kind == WatchEventMessage::kAll) {
-      // A leader of release 0ec00e1 looks again for each part, although the entries are older.
-      complete_ = !message.incomplete && (all_.empty() || complete_);
+      complete_ = !message.incomplete;
       std::move(entries.begin(), entries.end(), std::back_inserter(all_));
       if (message.more) return absl::OkStatus();
       complete_ ? sink_.OnAll(std::exchange(all_, {}))
@@ -242,13 +237,7 @@ class HostedBackend final : public DirectoryBackend {
       }
       return statuses;
     };
-    auto answered = [this, calls = std::move(calls), limit, done = std::move(done)](
-                        absl::StatusOr<std::vector<absl::Status>> statuses) mutable {
-      if (!absl::IsUnimplemented(statuses.status())) return done(std::move(statuses));
-      // A leader of release 0ec00e1 takes the registrations one by one.
-      DirectoryBackend::Reregister(std::move(calls), limit, std::move(done));
-    };
-    Ask(kDirectoryReregister, message, limit, std::move(answered), read);
+    Ask(kDirectoryReregister, message, limit, std::move(done), read);
   }
 
   void Update(UpdateCall call, Duration limit, StatusDone done) override {

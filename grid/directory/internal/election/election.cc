@@ -114,7 +114,7 @@ VoteResponse Election::OnStranger(const VoteRequest& request, TimePoint now) con
 }
 
 VoteResponse Election::Report(const VoteRequest& request, TimePoint now) const {
-  // Only a voter reads `able`, which takes a look at every member. Older releases do not name the sender.
+  // Only a voter reads `able`, which takes a look at every member.
   const std::string& sender = request.process.member;
   const bool to_voter = sender.empty() || Rank(sender, request.voters) < request.voters.size();
   return {.fresh = now < settled_,

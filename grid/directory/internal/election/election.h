@@ -38,7 +38,7 @@
 namespace grid::internal {
 
 inline constexpr size_t kMaxVoters = 9;
-// No candidate relies on a longer vote, and those of release 0.2 and earlier always rely on this.
+// No candidate relies on a longer vote.
 inline constexpr Duration kLongestVote = std::chrono::seconds(5);
 // With a shorter lease, a pause of a few tenths of a second costs the leader or the members' names.
 inline constexpr Duration kShortestSafeLease = std::chrono::seconds(3);

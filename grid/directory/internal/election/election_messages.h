@@ -1,6 +1,4 @@
 // The request and the response of the directory's leader election (election.h), as they are sent.
-//
-// Release 0ec00e1 has only the fields with a wire name of their own, and those up to `epochs`.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_ELECTION_ELECTION_MESSAGES_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_ELECTION_ELECTION_MESSAGES_H_
 
@@ -42,27 +40,25 @@ struct VoteRequest {
   bool leaving = false;                  // the sender is stopping
   uint64_t epochs = 0;                   // no epoch above this has been issued
   bool leads = false;
-  uint64_t members = 0;  // a hash of the sender's member list; 0: release 0ec00e1
+  uint64_t members = 0;  // a hash of the sender's member list
   // The receiver's incarnation, once no candidate can rely on a vote of its earlier incarnations.
   uint64_t confirmed = 0;
   Handover handover = {};
-  // The rest is missing in release 0.2 and earlier.
   KnownProcess process = {};  // the sender
   uint64_t cluster = 0;       // the id of its cluster; 0: it has none
   uint32_t vote_ms = 0;       // how long the vote must last; 0: kLongestVote
-  uint32_t lease_ms = 0;      // that the sender grants as the leader; 0: release 0.3 or earlier
+  uint32_t lease_ms = 0;      // that the sender grants as the leader
   MSGPACK_DEFINE_MAP(MSGPACK_NVP("hosts", voters), wanted, open, leaving, epochs, leads, members,
                      confirmed, handover, process, cluster, vote_ms, lease_ms);
 };
 
 struct VoteResponse {
   bool granted = false;
-  int32_t vote_index = -1;  // `vote` as an index into the request's voters; -1: none
-  bool fresh = false;       // the responder has just started, and may have voted before
-  bool able = false;        // the responder could be elected itself
-  bool open = false;        // a new leader must wait for a whole lease
+  bool fresh = false;  // the responder has just started, and may have voted before
+  bool able = false;   // the responder could be elected itself
+  bool open = false;   // a new leader must wait for a whole lease
   uint64_t epochs = 0;
-  std::string member = {};  // the responder's name; empty: release 0ec00e1
+  std::string member = {};  // the responder's name
   uint64_t incarnation = 0;
   std::vector<std::string> voters = {};  // the responder's list; empty: it never votes or stands
   uint64_t members = 0;                  // as in the request; 0: unknown
@@ -71,18 +67,16 @@ struct VoteResponse {
   bool leaving = false;
   bool stranger = false;  // the request has not come over the connection of a member
   Handover handover = {};
-  // The rest is missing in release 0.2 and earlier.
   KnownProcess process = {};  // the responder
   uint64_t cluster = 0;
   bool unlisted = false;                     // the responder does not list the sender
   std::vector<std::string> followed = {};    // the voters of the last leader that it has followed
   bool replaced = false;                     // a member's earlier process may still hold names
   std::vector<KnownProcess> processes = {};  // with a vote for a candidate: those of all members
-  std::vector<RunningLease> leases = {};     // missing in release 0.3 and earlier
-  MSGPACK_DEFINE_MAP(MSGPACK_NVP("promised", granted), MSGPACK_NVP("follows", vote_index), fresh,
-                     able, open, epochs, member, incarnation, voters, members, vote, leads, leaving,
-                     stranger, handover, process, cluster, unlisted, followed, replaced, processes,
-                     leases);
+  std::vector<RunningLease> leases = {};
+  MSGPACK_DEFINE_MAP(MSGPACK_NVP("promised", granted), fresh, able, open, epochs, member,
+                     incarnation, voters, members, vote, leads, leaving, stranger, handover,
+                     process, cluster, unlisted, followed, replaced, processes, leases);
 };
 
 }  // namespace grid::internal

@@ -27,13 +27,6 @@ uint64_t RandomIncarnation(uint64_t seed) {
   return uint64_t{device()} << 32 | device() | 1;
 }
 
-// Completes a response of release 0ec00e1, which responds only if it has the list of the request.
-void CompleteOldResponse(const VoteRequest& request, VoteResponse& response) {
-  response.voters = request.voters;
-  const auto index = static_cast<size_t>(response.vote_index);
-  if (index < request.voters.size()) response.vote = request.voters[index];
-}
-
 // Derives the vote of a member that serves no election, such as one with `--directory none`.
 // `table` is that member's response to ProbeTable.
 absl::StatusOr<VoteResponse> ResponseOfTable(const std::string& self, const std::string& member,
@@ -96,17 +89,12 @@ absl::Status ElectionRounds::Serve(Registrar& registrar) {
       {.run_on = RunOn::kIoThread, .priority = Priority::kControl});
 }
 
-absl::StatusOr<VoteResponse> ElectionRounds::OnRequest(VoteRequest request, const Caller& caller) {
-  // Release 0ec00e1 does not say whether it has won.
-  if (request.members == 0) request.leads = request.wanted;
+absl::StatusOr<VoteResponse> ElectionRounds::OnRequest(const VoteRequest& request,
+                                                       const Caller& caller) {
   std::lock_guard lock(mutex_);
   const TimePoint now = clock_->LeaseNow();
   VoteResponse response = caller.is_client ? election_.OnStranger(request, now)
                                            : election_.OnRequest(caller.host, request, now);
-  if (!response.vote.empty()) {
-    const auto holder = std::find(request.voters.begin(), request.voters.end(), response.vote);
-    response.vote_index = static_cast<int32_t>(holder - request.voters.begin());
-  }
   PlanIfDue(now);
   return response;
 }
@@ -253,9 +241,7 @@ void ElectionRounds::OnResponse(const Exchange& exchange, absl::StatusOr<VoteRes
     for (auto& done : std::exchange(leaving_, {})) done();
   }
   if (absl::IsUnimplemented(response.status())) return ProbeTable(exchange);
-  if (response.ok() && response->member.empty()) {
-    CompleteOldResponse(exchange.request, *response);
-  } else if (response.ok() && response->member != exchange.member) {
+  if (response.ok() && response->member != exchange.member) {
     response = absl::FailedPreconditionError(absl::StrCat("it responds as ", response->member));
   } else if (response.ok() &&
              std::max(response->voters.size(), response->followed.size()) > kMaxVoters) {

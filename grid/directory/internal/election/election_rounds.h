@@ -84,15 +84,15 @@ class ElectionRounds final : public std::enable_shared_from_this<ElectionRounds>
     TimePoint asked;
   };
 
-  absl::StatusOr<VoteResponse> OnRequest(VoteRequest request, const Caller& caller);
+  absl::StatusOr<VoteResponse> OnRequest(const VoteRequest& request, const Caller& caller);
   void PlanIfDue(TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // The thread of `io`.
   void Round();
   void OnPeerEvent(const PeerEvent& event);
   void OnResponse(const Exchange& exchange, absl::StatusOr<VoteResponse> response);
-  // Finds out whether a member that serves no election has a table. Current releases need this too,
-  // for a voter with `--directory none`.
+  // Finds out whether a member that serves no election has a table. It may run with
+  // `--directory none` or `local`.
   void ProbeTable(const Exchange& exchange);
   void Record(const Exchange& exchange, absl::StatusOr<VoteResponse> response);
   // Opens, extends or closes the table, and sets the timer.

@@ -84,7 +84,7 @@ void FollowingBackend::Close() {
 
 absl::Status FollowingBackend::OnFailure(absl::Status why, bool hangs) {
   const std::optional<std::string> hint = LeaderHint(why);
-  // A voter of an earlier release may serve no directory.
+  // A voter with `--directory none` serves no directory.
   const bool no_server = absl::IsUnimplemented(why) && voters_().size() + hints_.size() > 1;
   if (!hint.has_value() && !no_server && !(hangs && absl::IsDeadlineExceeded(why))) return why;
   AddHint(hint.value_or(""));
