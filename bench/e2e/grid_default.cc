@@ -269,11 +269,11 @@ class DefaultClient final : public Client {
     };
     if (workload_.mode == Mode::kUpload) {
       auto stream = kUpload.Open(manager_.Connection(server_)).value();
-      if (flags_.batched) EnableBatchingIfOffered(stream);
+      if (flags_.batched) stream.EnableBatching();
       for (bool more = true; more;) more = count(co_await stream.Write(item));
     } else {
       auto stream = kDownload.Open(manager_.Connection(server_), item).value();
-      if (flags_.batched) EnableBatchingIfOffered(stream);
+      if (flags_.batched) stream.EnableBatching();
       for (bool more = true; more;) more = count(StatusOfItem(co_await stream.Read()));
     }
     co_return load.tally();

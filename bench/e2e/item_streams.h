@@ -17,12 +17,6 @@ inline absl::Status StatusOfItem(const absl::StatusOr<std::optional<std::string>
                                          : read.status();
 }
 
-// Releases up to 0.10.0 lack the call, and run their only form.
-template <typename Stream>
-void EnableBatchingIfOffered(Stream& stream) {
-  if constexpr (requires { stream.EnableBatching(); }) stream.EnableBatching();
-}
-
 inline absl::Status WriteItems(const std::string& item, ItemWriter& stream, RequestContext&) {
   absl::Status status;
   while (status.ok()) status = stream.WriteBlocking(item);

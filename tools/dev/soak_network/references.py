@@ -14,8 +14,8 @@ from programs import ROOT, build_commit
 from run_results import Result, Results, combine
 from workloads import Workload
 
-# Releases 0.4.0 to 0.11.0.
-RELEASES = ["e983cf78", "7bc59851", "bc52f7cf", "bf06cda8", "deb8606f", "a31e1f98", "dd6d3c71", "b72e715e"]
+# Release 0.11.0.
+RELEASES = ["b72e715e"]
 # A class near its timeout can succeed once by luck. A miss counts only against so many runs of a release.
 CONFIRMING_RUNS = 3
 
