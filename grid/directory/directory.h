@@ -1,15 +1,14 @@
 // Directory: the name service of a cluster, which maps names to their holders. Every member has a
 // Directory object, and all of them see the same names.
 //
-//   // By local_directory.h, hosted_directory.h or etcd_directory.h.
-//   std::unique_ptr<Directory> names = ...;
+//   Directory& names = node.directory();
 //   absl::StatusOr<Registration> held =
-//       co_await names->Register(*Name::Parse("shop/leader/0"), Holding::kExclusive);
+//       co_await names.Register(*Name::Parse("shop/leader/0"), Holding::kExclusive);
 //   if (std::optional<HolderInfo> other = HolderOf(held.status())) ...   // already held
 //   held->token().OnLost([] { ... });
 //
-//   absl::StatusOr<Resolution> found = co_await names->Resolve(Selector::Under(*path));
-//   absl::StatusOr<Watcher> watcher = names->Watch(Selector::Under(*path));
+//   absl::StatusOr<Resolution> found = co_await names.Resolve(Selector::Under(*path));
+//   absl::StatusOr<Watcher> watcher = names.Watch(Selector::Under(*path));
 //   for (;;) {
 //     absl::StatusOr<WatchEvent> event = co_await watcher->Next();
 //     if (!event.ok()) break;

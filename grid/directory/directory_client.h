@@ -1,5 +1,4 @@
-// MakeDirectory: a Directory over any DirectoryBackend. The backends that come with the library
-// have functions of their own: local_directory.h, hosted_directory.h, etcd_directory.h.
+// MakeDirectory: a Directory over any DirectoryBackend.
 #ifndef GRID_GRID_DIRECTORY_DIRECTORY_CLIENT_H_
 #define GRID_GRID_DIRECTORY_DIRECTORY_CLIENT_H_
 

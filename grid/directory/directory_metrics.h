@@ -1,8 +1,7 @@
 // ExportMetrics: a directory's statistics for a MetricsSink (grid/metrics.h), beside a Manager's.
 //
 //   grid::ExportMetrics(manager.Stats(), exporter);
-//   grid::ExportMetrics(names.directory->Stats(), exporter);
-//   if (names.server != nullptr) grid::ExportMetrics(names.server->Stats(), exporter);
+//   grid::ExportMetrics(node.directory().Stats(), exporter);
 //
 // The families of a Directory begin with "directory_", those of a table that is kept in memory with
 // "registry_". Pure functions, any thread.

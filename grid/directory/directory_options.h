@@ -27,7 +27,7 @@ struct DirectoryLimits {
   // Selectors whose last resolution is kept for when the directory can't be reached. Beyond it the
   // oldest is dropped, which is no error.
   size_t max_cached = 1'000;
-  // For MakeHostedDirectory: the number of requests in flight. Further operations wait, so that
+  // For a hosted directory: the number of requests in flight. Further operations wait, so that
   // they do not delay the renewal of the lease. For etcd, see EtcdOptions::max_requests.
   size_t max_requests = 64;
 };

@@ -449,35 +449,8 @@ absl::Status ServeWatches(Registrar& registrar, const std::shared_ptr<internal::
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<DirectoryServer>> DirectoryServer::Serve(
-    Registrar& registrar, DirectoryServerOptions options) {
-  if (options.hosts.empty()) {
-    return internal::DirectoryServerAccess::Serve(registrar, std::move(options), std::nullopt);
-  }
-  std::string self;
-  internal::MemberLists lists{.members = options.members};
-  std::map<std::string, Connection> connections;
-  for (const DirectoryHost& host : options.hosts) {
-    if (host.connection.host().empty()) self = host.name;
-    lists.voters.push_back(host.name);
-    connections.emplace(host.name, host.connection);
-  }
-  if (options.hosts.size() < 3 || self.empty()) {
-    return absl::InvalidArgumentError(
-        "DirectoryServerOptions::hosts must be empty, or 3 and more with this process");
-  }
-  // Without a list of members, a new leader always waits for a whole lease.
-  const bool open = lists.members.empty();
-  return internal::DirectoryServerAccess::Serve(
-      registrar, std::move(options),
-      internal::ElectionSetup{std::move(self), std::move(lists),
-                              internal::MemberLinks(std::move(connections)), open});
-}
-
-absl::StatusOr<std::unique_ptr<DirectoryServer>> internal::DirectoryServerAccess::Serve(
-    Registrar& registrar, DirectoryServerOptions options, std::optional<ElectionSetup> election) {
-  if (options.io == nullptr) {
-    return absl::InvalidArgumentError("DirectoryServerOptions::io must be set");
-  }
+    Registrar& registrar, DirectoryServerOptions options,
+    std::optional<internal::ElectionSetup> election) {
   if (options.lease < std::chrono::seconds(1) || options.lease > std::chrono::hours(24)) {
     return absl::InvalidArgumentError("DirectoryServerOptions::lease must be 1 s to a day");
   }
@@ -496,7 +469,6 @@ absl::StatusOr<std::unique_ptr<DirectoryServer>> internal::DirectoryServerAccess
       .epoch_gap = internal::EpochGap(static_cast<uint64_t>(wall.count()))};
   std::unique_ptr<DirectoryServer> server(
       new DirectoryServer(*options.io, std::make_shared<RegistryHost>(options.clock, first)));
-  if (!options.keepers.empty()) server->host_->Close(std::move(options.keepers));
   absl::Status status;
   if (election.has_value()) {
     server->rounds_ =
@@ -518,9 +490,7 @@ absl::StatusOr<std::unique_ptr<DirectoryServer>> internal::DirectoryServerAccess
   return server;
 }
 
-size_t internal::DirectoryServerAccess::ServedWatches(const DirectoryServer& server) {
-  return server.open_->watches.size();
-}
+size_t DirectoryServer::ServedWatches() const { return open_->watches.size(); }
 
 DirectoryServer::DirectoryServer(asio::io_context& io, std::shared_ptr<RegistryHost> host)
     : io_(io),

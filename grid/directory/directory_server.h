@@ -1,19 +1,17 @@
 // DirectoryServer: the member that keeps the table of a hosted directory, in memory.
 //
 // It serves the table to its peers by the handlers 224 to 230, 237 and 253, and to its own process by Backend.
-// One member does this for the whole cluster; if there are several `hosts`, another takes over when
+// One member does this for the whole cluster. With an election, another takes over when
 // that one is lost. After a restart or a move the holders claim their registrations; until all have
 // done so, or a lease has passed, no other name is given out.
-//
-//   auto server = DirectoryServer::Serve(manager, {.io = &io});      // before manager.Start()
-//
-// MakeHostedDirectory (hosted_directory.h) does this on the member that serves. Any thread.
+// Any thread.
 #ifndef GRID_GRID_DIRECTORY_DIRECTORY_SERVER_H_
 #define GRID_GRID_DIRECTORY_DIRECTORY_SERVER_H_
 
 #include <boost/asio/io_context.hpp>
 #include <chrono>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -21,8 +19,9 @@
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
-#include "grid/connection.h"
 #include "grid/directory/directory_backend.h"
+#include "grid/directory/internal/election/election.h"
+#include "grid/directory/internal/election/member_links.h"
 #include "grid/directory/registry.h"
 #include "handlers/registrar.h"
 
@@ -32,15 +31,19 @@ namespace internal {
 class IoGate;
 struct OpenWatches;
 class RegistryHost;
-struct DirectoryServerAccess;
 class ElectionRounds;
-}  // namespace internal
 
-// A host that can keep the table. The one without a connection is this process.
-struct DirectoryHost {
-  std::string name;
-  Connection connection = {};
+// What a DirectoryServer needs besides its options to take part in an election.
+struct ElectionSetup {
+  std::string self;
+  MemberLists lists;
+  MemberLinks links;
+  // Members may join that are in no list, so the lists don't tell a new leader whom to wait for.
+  bool open = false;
+  ProcessId process = {};
+  uint64_t seed = 0;  // of the random incarnation; 0: chosen by the system
 };
+}  // namespace internal
 
 struct DirectoryServerOptions {
   // Runs the timer and serves the watches; see DirectoryOptions::io. Required.
@@ -53,24 +56,20 @@ struct DirectoryServerOptions {
   // Only this process may register names. Other members may only watch (kPermissionDenied for the
   // rest); clients keep their usual rights.
   bool one_member = false;
-  // The voters, including this process. One of them leads while a majority votes for it, and
-  // earlier ones are preferred. At least 3; empty: this process always leads.
-  std::vector<DirectoryHost> hosts = {};
   RegistryLimits limits = {};
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
   std::shared_ptr<LogSink> log = nullptr;  // null: DefaultLog
-  // Not empty: this process never keeps the table. It refers whoever asks for it to these members,
-  // one after the other.
-  std::vector<std::string> keepers = {};
 };
 
 class DirectoryServer {
  public:
+  // Without an `election` this process always leads.
   // Registers the handlers. kInvalidArgument names the option; kAlreadyExists when `registrar` has
   // one already. The server may be destroyed before the registrar: calls then fail with
   // kUnavailable, watches end, and no other thread uses `io` any more.
-  static absl::StatusOr<std::unique_ptr<DirectoryServer>> Serve(Registrar& registrar,
-                                                                DirectoryServerOptions options);
+  static absl::StatusOr<std::unique_ptr<DirectoryServer>> Serve(
+      Registrar& registrar, DirectoryServerOptions options,
+      std::optional<internal::ElectionSetup> election = std::nullopt);
   ~DirectoryServer();
   DirectoryServer(const DirectoryServer&) = delete;
   DirectoryServer& operator=(const DirectoryServer&) = delete;
@@ -79,14 +78,15 @@ class DirectoryServer {
   std::unique_ptr<DirectoryBackend> Backend(boost::asio::io_context& io, std::string member);
 
   RegistryStats Stats() const;
+  size_t ServedWatches() const;  // on the thread of `io`
+  const std::shared_ptr<internal::RegistryHost>& host() const { return host_; }
+  const std::shared_ptr<internal::ElectionRounds>& rounds() const { return rounds_; }
 
   // For a process that ends, once it has given its names back: another of the hosts takes over at
   // once. `done` is called on the thread of `io`, after a second at most.
   void Leave(absl::AnyInvocable<void()> done);
 
  private:
-  friend struct internal::DirectoryServerAccess;
-
   DirectoryServer(boost::asio::io_context& io, std::shared_ptr<internal::RegistryHost> host);
 
   boost::asio::io_context& io_;

@@ -1,5 +1,5 @@
 // EtcdDirectory: a directory stored in etcd (version 3.4 or later), through its HTTP/JSON gateway.
-// It is for clusters that have outgrown a hosted directory (hosted_directory.h) and need one that
+// It is for clusters that have outgrown a hosted directory and need one that
 // survives the loss of any machine.
 //
 //   absl::StatusOr<std::unique_ptr<Directory>> names = MakeEtcdDirectory(

@@ -1,6 +1,5 @@
 #include "grid/directory/hosted_directory.h"
 
-#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <utility>
@@ -13,7 +12,6 @@
 #include "grid/directory/directory_client.h"
 #include "grid/directory/internal/client/hosted_backend.h"
 #include "grid/directory/internal/client/request_turns.h"
-#include "grid/directory/internal/election/elected_directory.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/election/following_backend.h"
 #include "grid/directory/internal/peer_access.h"
@@ -88,140 +86,50 @@ class PacedBackend final : public DirectoryBackend {
 };
 
 }  // namespace
-}  // namespace grid::internal
 
-namespace grid {
-namespace {
-
-using internal::FollowingBackend;
-using internal::PeerAccess;
-
-absl::Status CompleteOptions(const Manager& manager, DirectoryOptions& options) {
-  options.member = options.member.empty() ? manager.local() : NormalName(options.member);
-  if (options.clock == nullptr) options.clock = RealClock();
-  return options.Check();
-}
-
-DirectoryServerOptions ServerOptions(const DirectoryOptions& options, RegistryLimits limits) {
-  return {.io = options.io,
-          .lease = options.lease,
-          .limits = limits,
-          .clock = options.clock,
-          .log = options.log};
-}
-
-std::unique_ptr<DirectoryBackend> BackendOfPeer(const PeerAccess& peers, const std::string& host,
-                                                asio::io_context& io) {
-  return internal::MakeBackendOf([peers, host] { return peers.To(host); }, io);
-}
-
-absl::StatusOr<HostedDirectory> WithDirectory(HostedDirectory hosted, DirectoryOptions options,
-                                              std::unique_ptr<DirectoryBackend> backend) {
-  backend = std::make_unique<internal::PacedBackend>(std::move(backend), options.clock,
-                                                     options.limits.max_requests);
-  auto directory = MakeDirectory(std::move(options), std::move(backend));
-  if (!directory.ok()) return directory.status();
-  hosted.directory = *std::move(directory);
-  return hosted;
-}
-
-// Hosting::kFirst.
-absl::StatusOr<HostedDirectory> MakeFixedDirectory(Manager& manager,
-                                                   const std::vector<std::string>& members,
-                                                   DirectoryOptions options,
-                                                   RegistryLimits limits) {
-  if (absl::Status status = CompleteOptions(manager, options); !status.ok()) return status;
-  HostedDirectory hosted;
-  hosted.keepers = {members.front()};
-  if (members.front() != manager.local()) {
-    auto backend = MakeHostedBackend(manager.Connection(members.front()), *options.io);
-    return WithDirectory(std::move(hosted), std::move(options), std::move(backend));
-  }
-  DirectoryServerOptions serving = ServerOptions(options, limits);
-  serving.members = members;
-  auto server = DirectoryServer::Serve(manager, std::move(serving));
-  if (!server.ok()) return server.status();
-  hosted.server = *std::move(server);
-  auto backend = hosted.server->Backend(*options.io, options.member);
-  return WithDirectory(std::move(hosted), std::move(options), std::move(backend));
-}
-
-}  // namespace
-
-absl::StatusOr<HostedDirectory> internal::MakeElectedDirectory(Manager& manager,
-                                                               ElectedDirectoryOptions options) {
-  DirectoryOptions& directory = options.directory;
-  if (absl::Status status = CompleteOptions(manager, directory); !status.ok()) return status;
+absl::StatusOr<HostedDirectory> MakeElectedDirectory(Manager& manager,
+                                                     ElectedDirectoryOptions options) {
+  DirectoryOptions& common = options.directory;
+  common.member = common.member.empty() ? manager.local() : NormalName(common.member);
+  if (common.clock == nullptr) common.clock = RealClock();
+  if (absl::Status status = common.Check(); !status.ok()) return status;
   const PeerAccess peers(manager);
   HostedDirectory hosted;
   std::shared_ptr<RegistryHost> own;
   std::weak_ptr<ElectionRounds> rounds;
   if (options.lists.has_value()) {
-    if (directory.process == nullptr) directory.process = IdentifyProcess(directory.member);
+    if (common.process == nullptr) common.process = IdentifyProcess(common.member);
     // A member that is reached only as a guest must not count as silent before it was asked.
-    MemberLinks links(peers, VoteFor(directory.lease) / 5);
-    auto server = DirectoryServerAccess::Serve(
-        manager, ServerOptions(directory, options.limits),
+    MemberLinks links(peers, VoteFor(common.lease) / 5);
+    auto server = DirectoryServer::Serve(
+        manager,
+        {.io = common.io,
+         .lease = common.lease,
+         .limits = options.limits,
+         .clock = common.clock,
+         .log = common.log},
         ElectionSetup{manager.local(), *std::move(options.lists), std::move(links), options.open,
-                      *directory.process, directory.seed});
+                      *common.process, common.seed});
     if (!server.ok()) return server.status();
     hosted.server = *std::move(server);
-    own = DirectoryServerAccess::Host(*hosted.server);
-    rounds = DirectoryServerAccess::Rounds(*hosted.server);
+    own = hosted.server->host();
+    rounds = hosted.server->rounds();
   }
-  auto connect = [peers, own, self = manager.local(), member = directory.member,
-                  &io =
-                      *directory.io](const std::string& host) -> std::unique_ptr<DirectoryBackend> {
+  auto connect = [peers, own, self = manager.local(), member = common.member,
+                  &io = *common.io](const std::string& host) -> std::unique_ptr<DirectoryBackend> {
     if (own != nullptr && host == self) return std::make_unique<LocalBackend>(own, io, member);
-    return BackendOfPeer(peers, host, io);
+    return MakeBackendOf([peers, host] { return peers.To(host); }, io);
   };
-  auto backend = std::make_unique<FollowingBackend>(
-      *directory.io, directory.clock, std::move(options.voters), std::move(connect), [rounds] {
+  auto following = std::make_unique<FollowingBackend>(
+      *common.io, common.clock, std::move(options.voters), std::move(connect), [rounds] {
         if (const auto election = rounds.lock()) election->OnAdmitted();
       });
-  return WithDirectory(std::move(hosted), std::move(directory), std::move(backend));
-}
-
-std::unique_ptr<DirectoryBackend> MakeHostedBackend(Connection server, asio::io_context& io) {
-  return internal::MakeBackendOf([server = std::move(server)] { return server; }, io);
-}
-
-std::unique_ptr<DirectoryBackend> MakeHostedBackend(Manager& manager, const std::string& host,
-                                                    asio::io_context& io) {
-  const PeerAccess peers(manager);
-  const std::string first = NormalName(host);
-  return std::make_unique<FollowingBackend>(
-      io, peers.clock(), [first] { return std::vector{first}; },
-      [peers, first, &io](const std::string& leader) {
-        // If that fails, so do the calls.
-        if (leader != first) peers.AddPeer(leader).IgnoreError();
-        return BackendOfPeer(peers, leader, io);
-      });
-}
-
-absl::StatusOr<HostedDirectory> MakeHostedDirectory(Manager& manager,
-                                                    const std::vector<std::string>& hosts,
-                                                    DirectoryOptions options, RegistryLimits limits,
-                                                    Hosting hosting) {
-  if (hosts.empty()) return absl::InvalidArgumentError("hosts: empty; the first one serves");
-  std::vector<std::string> members;
-  for (const std::string& host : hosts) members.push_back(NormalName(host));
-  if (hosting == Hosting::kFirst) {
-    return MakeFixedDirectory(manager, members, std::move(options), limits);
-  }
-  const std::vector<std::string> voters = internal::DefaultVoters(members);
-  internal::ElectedDirectoryOptions elected{
-      .directory = std::move(options), .limits = limits, .voters = [voters] { return voters; }};
-  if (std::find(voters.begin(), voters.end(), manager.local()) != voters.end()) {
-    elected.lists = {.voters = voters, .members = members};
-  }
-  absl::StatusOr<HostedDirectory> hosted =
-      internal::MakeElectedDirectory(manager, std::move(elected));
-  if (hosted.ok()) {
-    hosted->needs_majority = voters.size() > 1;
-    hosted->keepers = voters;
-  }
+  auto paced = std::make_unique<PacedBackend>(std::move(following), common.clock,
+                                              common.limits.max_requests);
+  auto directory = MakeDirectory(std::move(common), std::move(paced));
+  if (!directory.ok()) return directory.status();
+  hosted.directory = *std::move(directory);
   return hosted;
 }
 
-}  // namespace grid
+}  // namespace grid::internal

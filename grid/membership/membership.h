@@ -1,16 +1,16 @@
 // Membership: tracks which members are alive, and is the only authority on that. The Directory
 // tracks the holders of names.
 //
-//   std::unique_ptr<Membership> members = ...;  // static_membership.h, directory_membership.h
-//   for (const Member& member : members->View()->members) ...
-//   absl::StatusOr<MembershipWatcher> watcher = members->Watch();
+//   Membership& members = node.members();
+//   for (const Member& member : members.View()->members) ...
+//   absl::StatusOr<MembershipWatcher> watcher = members.Watch();
 //   for (;;) {
 //     absl::StatusOr<MembershipWatcher::ViewPtr> view = co_await watcher->Next();
 //     if (!view.ok()) break;
 //   }
 //   const AttributeChanges load = {{"load", "0.7"}};
-//   absl::Status told = co_await members->Change(load);
-//   absl::Status blocked = co_await members->DeclareDown(member.name, member.incarnation);
+//   absl::Status told = co_await members.Change(load);
+//   absl::Status blocked = co_await members.DeclareDown(member.name, member.incarnation);
 //
 // A process that joins as a client sees the members but is not one, so no actors are placed on it.
 //
@@ -121,7 +121,6 @@ class Membership {
   //   kNotFound: the incarnation is unknown.
   //   kFailedPrecondition: this node is a client.
   //   kResourceExhausted names the limit.
-  //   kUnimplemented: the membership source can't notify other members (a static list).
   //   kCancelled: this member has left.
   //   The errors of Directory::Register.
   template <typename Token = asio::use_awaitable_t<>>

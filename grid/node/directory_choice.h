@@ -11,7 +11,6 @@
 #include "absl/status/statusor.h"
 #include "grid/directory/etcd_directory.h"
 #include "grid/directory/hosted_directory.h"
-#include "grid/directory/internal/election/elected_directory.h"
 #include "grid/manager.h"
 #include "grid/node_options.h"
 

@@ -169,7 +169,7 @@ absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice,
   if (!names.ok()) return names.status();
   names_.server = std::move(names->server);
   names_.directory = std::move(names->directory);
-  if (names_.server != nullptr) election_ = DirectoryServerAccess::Rounds(*names_.server);
+  if (names_.server != nullptr) election_ = names_.server->rounds();
   discovery_->knowledge().SetElection(election_);
   return absl::OkStatus();
 }
@@ -533,7 +533,7 @@ DirectoryReport NodeParts::ReportDirectory() const {
   RegistryObstacles obstacles;
   if (names_.server != nullptr) {
     const auto read = [](Registry& table, TimePoint now) { return table.Obstacles(now); };
-    obstacles = DirectoryServerAccess::Host(*names_.server)->With(read).value_or(obstacles);
+    obstacles = names_.server->host()->With(read).value_or(obstacles);
   }
   const std::vector<std::string> own = directory().LimitsReached();
   std::set<std::string> limits(own.begin(), own.end());

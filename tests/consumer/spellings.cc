@@ -19,13 +19,10 @@
 #include "grid/authenticator.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/directory_options.h"
-#include "grid/directory/directory_server.h"
 #include "grid/directory/etcd_directory.h"
-#include "grid/directory/local_directory.h"
 #include "grid/jwt_authenticator.h"
 #include "grid/membership/directory_membership.h"
 #include "grid/membership/member.h"
-#include "grid/membership/static_membership.h"
 #include "grid/metrics.h"
 #include "grid/options.h"
 #include "grid/shared_listener.h"
@@ -80,10 +77,9 @@ void Spellings(boost::asio::io_context& io, const grid::Path& path, const grid::
 
   ignore(grid::DirectoryOptions{.io = &io}, grid::DirectoryLimits{.max_watches = 1},
          grid::BackOff{.first = seconds(1)}, grid::CallPolicy{.deadline = seconds(2)},
-         grid::LocalDirectoryOptions{.io = &io}, grid::DirectoryServerOptions{.io = &io},
          grid::EtcdOptions{.endpoints = {"http://127.0.0.1:2379"}}, grid::Entry{.name = name},
          grid::HolderInfo{.member = "a"}, grid::Member{.name = "a"},
-         grid::DirectoryMembershipOptions{.io = &io}, grid::StaticMembershipOptions{.io = &io});
+         grid::DirectoryMembershipOptions{.io = &io});
 
   ignore(grid::ActorSystemOptions{.io = &io}, grid::ActorOptions{.mailbox = {.capacity = 1}},
          grid::Kind{.path = path, .factory = nullptr}, grid::KindHostOptions{.io = &io},

@@ -7,9 +7,9 @@
 #include <utility>
 #include <vector>
 
-#include "grid/directory/hosted_directory.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/testing/cluster.h"
+#include "tests/directory/hosted_by_hand.h"
 #include "tests/directory/world.h"
 #include "tests/scenario/leak_checks.h"
 
@@ -56,7 +56,7 @@ class HostedWorld final : public World {
       EXPECT_EQ(hosted.directory->Stats().watches_interrupted, 0u);
       if (hosted.server == nullptr) continue;
       EXPECT_EQ(hosted.server->Stats().watches, 0u);
-      EXPECT_EQ(internal::DirectoryServerAccess::ServedWatches(*hosted.server), 0u);
+      EXPECT_EQ(hosted.server->ServedWatches(), 0u);
     }
   }
 
@@ -84,7 +84,7 @@ class HostedWorld final : public World {
     options_.adjust(node - 1, options);
     std::vector<std::string> hosts;
     for (int host = 0; host < cluster_.size(); ++host) hosts.push_back(cluster_.name(host));
-    auto hosted = MakeHostedDirectory(cluster_.manager(node), hosts, options, {}, hosting_);
+    auto hosted = MakeHostedDirectory(cluster_.manager(node), hosts, options, hosting_);
     ASSERT_TRUE(hosted.ok()) << hosted.status();
     hosted_[node].server = std::move(hosted->server);
     hosted_[node].directory = std::move(hosted->directory);

@@ -9,10 +9,10 @@
 #include <string>
 
 #include "grid/actor/actor_system.h"
-#include "grid/directory/local_directory.h"
 #include "grid/peer_group.h"
 #include "grid/testing/cluster.h"
 #include "handlers/handler_table.h"
+#include "tests/directory/local_directory.h"
 #include "tests/directory/parsed_name.h"
 
 namespace grid {

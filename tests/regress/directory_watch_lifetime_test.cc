@@ -2,8 +2,8 @@
 // the directory with a watch that was no more.
 #include <gtest/gtest.h>
 
-#include "grid/directory/local_directory.h"
 #include "grid/testing/virtual_clock.h"
+#include "tests/directory/local_directory.h"
 
 namespace grid {
 namespace {

@@ -9,9 +9,9 @@
 #include <utility>
 
 #include "absl/functional/function_ref.h"
-#include "grid/directory/hosted_directory.h"
 #include "grid/testing/cluster.h"
 #include "grid/testing/probe.h"
+#include "tests/directory/hosted_by_hand.h"
 
 namespace grid {
 namespace {

@@ -15,8 +15,6 @@ Connection PeerAccess::To(const std::string& host) const {
   return Connection(core_->FindOrMissing(host));
 }
 
-absl::Status PeerAccess::AddPeer(const std::string& host) const { return core_->AddPeer(host); }
-
 const std::shared_ptr<Clock>& PeerAccess::clock() const { return core_->context().clock; }
 
 PeerWatch PeerAccess::Watch(std::function<void(const PeerEvent&)> function) const {

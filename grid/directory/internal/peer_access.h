@@ -42,7 +42,6 @@ class PeerAccess {
 
   // As in Manager.
   Connection To(const std::string& host) const;
-  absl::Status AddPeer(const std::string& host) const;
   const std::shared_ptr<Clock>& clock() const;
   // Manager::WatchPeers, with the events of guest connections.
   PeerWatch Watch(std::function<void(const PeerEvent&)> function) const;

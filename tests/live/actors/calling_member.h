@@ -18,8 +18,8 @@
 #include "grid/actor/actor_system.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/actor/kind_host.h"
-#include "grid/directory/hosted_directory.h"
 #include "grid/manager.h"
+#include "tests/directory/hosted_by_hand.h"
 #include "tests/live/embedding_kit.h"
 #include "tests/live/ending_thread.h"
 

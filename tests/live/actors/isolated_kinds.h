@@ -18,7 +18,7 @@
 #include "grid/actor/isolated_client.h"
 #include "grid/actor/kind.h"
 #include "grid/directory/directory_client.h"
-#include "grid/directory/hosted_directory.h"
+#include "tests/directory/hosted_by_hand.h"
 
 namespace grid::live {
 

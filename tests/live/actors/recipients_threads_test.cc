@@ -18,7 +18,7 @@
 #include "grid/actor/internal/send/recipients_context.h"
 #include "grid/actor/internal/send/recipients_core.h"
 #include "grid/actor/recipients.h"
-#include "grid/directory/local_directory.h"
+#include "tests/directory/local_directory.h"
 
 namespace grid {
 namespace {

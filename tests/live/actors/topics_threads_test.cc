@@ -21,8 +21,8 @@
 #include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
 #include "grid/actor/sequence_check.h"
-#include "grid/directory/local_directory.h"
 #include "grid/manager.h"
+#include "tests/directory/local_directory.h"
 
 namespace grid {
 namespace {

@@ -32,9 +32,9 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_system.h"
 #include "grid/directory/etcd_directory.h"
-#include "grid/directory/hosted_directory.h"
 #include "grid/manager.h"
 #include "grid/testing/random.h"
+#include "tests/directory/hosted_by_hand.h"
 #include "tests/live/cluster/fault_holder.h"
 
 namespace grid::live {
@@ -223,7 +223,7 @@ int Run(const Settings& settings) {
   HostedDirectory names;
   const bool moves = settings.directory == "moving";
   if (moves || settings.directory == "hosted") {
-    auto hosted = MakeHostedDirectory(manager, settings.hosts, directory_options, {},
+    auto hosted = MakeHostedDirectory(manager, settings.hosts, directory_options,
                                       moves ? Hosting::kSuccession : Hosting::kFirst);
     status.Update(hosted.status());
     if (hosted.ok()) names = *std::move(hosted);

@@ -12,7 +12,7 @@
 #include <thread>
 #include <utility>
 
-#include "grid/directory/hosted_directory.h"
+#include "tests/directory/hosted_by_hand.h"
 #include "tests/live/embedding_kit.h"
 #include "tests/live/ending_thread.h"
 #include "tests/live/free_port.h"

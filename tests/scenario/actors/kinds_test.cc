@@ -9,13 +9,13 @@
 
 #include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
-#include "grid/directory/local_directory.h"
-#include "grid/membership/static_membership.h"
 #include "grid/testing/cluster.h"
 #include "grid/testing/probe.h"
 #include "handlers/delivery.h"
+#include "tests/directory/local_directory.h"
 #include "tests/scenario/leak_checks.h"
 #include "tests/unit/actor/kind_world.h"
+#include "tests/unit/membership/fixed_members.h"
 
 namespace grid {
 namespace {
@@ -60,8 +60,7 @@ class KindsTest : public ::testing::Test {
       list.push_back({.name = cluster_->name(i),
                       .attributes = {{Member::kKinds, i == 0 ? "" : "test/worker"}}});
     }
-    node.members =
-        *MakeStaticMembership({.io = &cluster_->io(), .self = manager.local(), .members = list});
+    node.members = std::make_unique<FixedMembers>(cluster_->io(), manager.local(), list);
     node.actors = std::make_unique<FakeActors>(cluster_->io(), cluster_->shared_clock(),
                                                *node.names, manager.local());
     KindTable table;

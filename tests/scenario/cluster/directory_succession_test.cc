@@ -5,6 +5,7 @@
 
 #include "grid/directory/directory_client.h"
 #include "grid/directory/internal/hosted_protocol.h"
+#include "tests/directory/hosted_by_hand.h"
 #include "tests/directory/hosted_world.h"
 #include "tests/scenario/leak_checks.h"
 
@@ -30,8 +31,9 @@ absl::StatusOr<std::unique_ptr<Directory>> ClientThatAsks(testing::Cluster& clus
   options.member = cluster.name(3);
   options.client = true;
   options.seed = 1;
-  return MakeDirectory(options,
-                       MakeHostedBackend(cluster.manager(3), cluster.name(host), cluster.io()));
+  auto made = MakeHostedDirectory(cluster.manager(3), {cluster.name(host)}, options);
+  if (!made.ok()) return made.status();
+  return std::move(made->directory);
 }
 
 TEST_P(DirectorySuccessionTest, KeeperDies_HoldersKeepTheirNames_AndOthersGetNewOnes) {
@@ -119,7 +121,7 @@ TEST_P(DirectorySuccessionTest, MemberOutsideOfTheList_KeepsItsNameWhenTheKeeper
     options.seed = 1;
     auto made = MakeHostedDirectory(cluster.manager(node),
                                     {cluster.name(0), cluster.name(1), cluster.name(2)}, options,
-                                    {}, Hosting::kSuccession);
+                                    Hosting::kSuccession);
     ASSERT_TRUE(made.ok()) << made.status();
     hosted.push_back(*std::move(made));
   }
@@ -164,8 +166,7 @@ TEST_P(DirectorySuccessionTest, HostWithAnotherList_TakesPart_SaysSo_AndLeadsCli
     options.clock = cluster.shared_clock();
     options.log = std::shared_ptr<LogSink>(&cluster.log(node), [](LogSink*) {});
     options.seed = 1;
-    auto made =
-        MakeHostedDirectory(cluster.manager(node), hosts, options, {}, Hosting::kSuccession);
+    auto made = MakeHostedDirectory(cluster.manager(node), hosts, options, Hosting::kSuccession);
     ASSERT_TRUE(made.ok()) << made.status();
     hosted.push_back(*std::move(made));
   }
@@ -254,7 +255,7 @@ TEST_P(DirectorySuccessionTest, CachesFillEachLeader_LookupsAndWatchesStillWork)
 
 INSTANTIATE_TEST_SUITE_P(Hosted, DirectorySuccessionTest, ::testing::Values(&MakeWorld));
 
-// Three voters that are given by DirectoryServerOptions::hosts.
+// Three voters without a list of members.
 class DirectoryHostsTest : public ::testing::Test {
  protected:
   void SetUp() override { ASSERT_TRUE(cluster_.StartAll()); }
@@ -269,14 +270,16 @@ class DirectoryHostsTest : public ::testing::Test {
     options.io = &cluster_.io();
     options.clock = cluster_.shared_clock();
     options.log = std::shared_ptr<LogSink>(&cluster_.log(node), [](LogSink*) {});
-    for (int host = 0; host < cluster_.size(); ++host) {
-      options.hosts.push_back({.name = cluster_.name(host)});
-      if (host != node) options.hosts.back().connection = cluster_.Peer(node, host);
-    }
     return options;
   }
   void Serve(int node) {
-    servers_[node] = DirectoryServer::Serve(cluster_.manager(node), OptionsOf(node)).value();
+    Manager& manager = cluster_.manager(node);
+    internal::ElectionSetup election{
+        .self = manager.local(),
+        .lists = {.voters = {cluster_.name(0), cluster_.name(1), cluster_.name(2)}},
+        .links = internal::MemberLinks(internal::PeerAccess(manager)),
+        .open = true};
+    servers_[node] = DirectoryServer::Serve(manager, OptionsOf(node), std::move(election)).value();
   }
   bool HasLed(int node) { return cluster_.log(node).Count("this node is now the leader") > 0; }
   bool BecomesLeader(int node) {
@@ -287,15 +290,6 @@ class DirectoryHostsTest : public ::testing::Test {
   std::unique_ptr<DirectoryServer> servers_[3];
   std::unique_ptr<Directory> directory_;
 };
-
-TEST_F(DirectoryHostsTest, TheListNeedsThreeHostsAndThisProcess) {
-  DirectoryServerOptions two = OptionsOf(0), only_others = OptionsOf(0);
-  two.hosts.pop_back();
-  only_others.hosts[0].connection = cluster_.Peer(0, 1);
-  EXPECT_TRUE(absl::IsInvalidArgument(DirectoryServer::Serve(cluster_.manager(0), two).status()));
-  EXPECT_TRUE(
-      absl::IsInvalidArgument(DirectoryServer::Serve(cluster_.manager(0), only_others).status()));
-}
 
 TEST_F(DirectoryHostsTest, TheFirstHostLeadsAndAnotherTakesOver) {
   for (const int node : {0, 1, 2}) Serve(node);
@@ -322,16 +316,14 @@ TEST_F(DirectoryHostsTest, WithoutAMemberListTheLeaderGrantsNoNameForALease) {
   EXPECT_GE(cluster_.Now() - began, options.lease);
 }
 
-// Members of the oldest release have no directory handlers, unless they are first in the list.
+// Members with `--directory none` have no directory handlers.
 TEST_F(DirectoryHostsTest, HostsWithoutAnElectionCountAsVotesForTheFirst) {
   Serve(0);
   EXPECT_TRUE(BecomesLeader(0)) << cluster_.LogText();
 }
 
 TEST_F(DirectoryHostsTest, AHostThatLeadsWithoutAnElectionGetsNoRival) {
-  DirectoryServerOptions alone = OptionsOf(1);
-  alone.hosts.clear();
-  servers_[1] = DirectoryServer::Serve(cluster_.manager(1), alone).value();
+  servers_[1] = DirectoryServer::Serve(cluster_.manager(1), OptionsOf(1)).value();
   Serve(0);
   EXPECT_FALSE(BecomesLeader(0));
   testing::Probe<absl::StatusOr<internal::Outcome>> outcome("Renew");

@@ -1,6 +1,4 @@
 // The contract of directories, on the hosted one; and what is its own.
-#include "grid/directory/hosted_directory.h"
-
 #include <gtest/gtest.h>
 
 #include <functional>
@@ -14,6 +12,7 @@
 #include "grid/testing/random.h"
 #include "grid/testing/seeds.h"
 #include "tests/directory/contract.h"
+#include "tests/directory/hosted_by_hand.h"
 #include "tests/directory/hosted_world.h"
 #include "tests/sanitized.h"
 #include "tests/scenario/leak_checks.h"
@@ -302,9 +301,7 @@ TEST(HostedDirectoryWatches, AFullRegistryIsKnownByItsCode_AndByItsTextWithoutAC
 
 TEST(HostedDirectoryWatches, TheServerForgetsAWatchThatItsReaderHasClosed) {
   HostedWorld world{WorldOptions()};
-  const auto served = [&] {
-    return internal::DirectoryServerAccess::ServedWatches(world.server());
-  };
+  const auto served = [&] { return world.server().ServedWatches(); };
   {
     const auto watcher = world.At(0).Watch(Selector::Under(Path::Root()));
     ASSERT_TRUE(watcher.ok()) << watcher.status();
@@ -402,35 +399,6 @@ TEST_P(HostedDirectoryTest, HostThatServesNoDirectory_IsAnErrorAtOnce) {
   EXPECT_LT(world().Now() - began, seconds(5));
   directory->reset();
   hosted().cluster().Drain();
-}
-
-// As members of a large cluster do. The first that it names is down.
-TEST_P(HostedDirectoryTest, HostThatRefersToOthers_LeadsAClientToTheNames) {
-  CheckedCluster cluster({.nodes = 4, .clients = {3}});
-  for (const int node : {0, 2}) ASSERT_TRUE(cluster.Start(node).ok());
-  DirectoryOptions options = Options(cluster);
-  auto hosted = MakeHostedDirectory(cluster.manager(0), {cluster.name(0)}, options);
-  ASSERT_TRUE(hosted.ok()) << hosted.status();
-  EXPECT_EQ(hosted->keepers, std::vector<std::string>{cluster.name(0)});
-  auto referring = DirectoryServer::Serve(
-      cluster.manager(2),
-      {.io = options.io, .clock = options.clock, .keepers = {cluster.name(1), cluster.name(0)}});
-  ASSERT_TRUE(referring.ok()) << referring.status();
-  ASSERT_TRUE(cluster.Start(3).ok());
-  options.member = cluster.name(3);
-  options.client = true;
-  auto client =
-      MakeDirectory(options, MakeHostedBackend(cluster.manager(3), cluster.name(2), cluster.io()));
-  ASSERT_TRUE(client.ok()) << client.status();
-  testing::Probe<absl::Status> ready("ready");
-  (*client)->WaitReady(seconds(30), ready.Handler());
-  ASSERT_TRUE(cluster.RunUntil([&] { return ready.done(); }, seconds(40)));
-  EXPECT_TRUE(ready.value().ok()) << ready.value();
-  client->reset();
-  hosted->directory.reset();
-  hosted->server.reset();
-  referring->reset();
-  cluster.Drain();
 }
 
 TEST_P(HostedDirectoryTest, ServerThatDrains_EndsItsWatches) {

@@ -17,12 +17,12 @@
 #include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/actor/patrol.h"
-#include "grid/directory/local_directory.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/membership/directory_membership.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/virtual_clock.h"
 #include "handlers/delivery.h"
+#include "tests/directory/local_directory.h"
 #include "tests/directory/parsed_name.h"
 
 namespace grid {

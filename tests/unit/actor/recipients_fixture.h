@@ -19,9 +19,9 @@
 #include "grid/actor/internal/send/recipients_context.h"
 #include "grid/actor/internal/send/recipients_core.h"
 #include "grid/actor/recipients.h"
-#include "grid/directory/local_directory.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/virtual_clock.h"
+#include "tests/directory/local_directory.h"
 #include "tests/directory/parsed_name.h"
 
 namespace grid {

@@ -146,14 +146,6 @@ TEST_F(ElectionRulesTest, AMemberThatWasDownBeforeOurSuspension_DelaysUsByTwoRou
   EXPECT_TRUE(Leads());
 }
 
-TEST_F(ElectionRulesTest, AMemberWithoutAConnectionForTheElection_IsAdmittedAtOnce) {
-  voters_ = {"a"};
-  a_.emplace(ElectionOptions{.self = "a", .lists = {voters_, {"a", "b"}}, .asks_members = false},
-             now_);
-  RunFor(milliseconds(100));
-  EXPECT_TRUE(Leads() && a_->Admits("b", now_));
-}
-
 TEST_F(ElectionRulesTest, AMemberThatRefusesToRespond_BlocksTheElection) {
   Make({"a"}, {"b"});
   for (int second = 0; second < 10; ++second) {

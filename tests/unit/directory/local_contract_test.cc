@@ -1,9 +1,9 @@
 // The contract of directories, on the local one.
 #include <gtest/gtest.h>
 
-#include "grid/directory/local_directory.h"
 #include "grid/testing/virtual_clock.h"
 #include "tests/directory/contract.h"
+#include "tests/directory/local_directory.h"
 
 namespace grid {
 namespace {

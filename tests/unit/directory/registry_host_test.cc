@@ -60,7 +60,7 @@ TEST_F(RegistryHostTest, CloseWakesOnlyOpenWatchesAndNamesTheNextLeader) {
   ASSERT_TRUE(host_->StartWatch(all, WatchUse::kReader, [&] { ++wakes; }).ok());
   EXPECT_EQ(host_->Stats().watches, 1u);
   wakes = 0;
-  host_->Close({"next"});
+  host_->Close("next");
   EXPECT_EQ(wakes, 1);
   EXPECT_EQ(LeaderHint(open->Take().status()).value_or(""), "next");
 }
@@ -93,7 +93,7 @@ TEST_F(RegistryHostTest, FormerLeaderConfirmsNoSubscription) {
                    .value();
   confirm();
   EXPECT_EQ(late, std::nullopt);
-  host_->Close({"next"});
+  host_->Close("next");
   watch.reset();
   EXPECT_EQ(late, both_unconfirmed);
 

@@ -4,9 +4,9 @@
 #include <boost/asio/io_context.hpp>
 #include <memory>
 
-#include "grid/directory/local_directory.h"
 #include "grid/testing/capture_log.h"
 #include "grid/testing/virtual_clock.h"
+#include "tests/directory/local_directory.h"
 
 namespace grid {
 namespace {

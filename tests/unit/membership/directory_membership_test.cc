@@ -4,9 +4,9 @@
 
 #include <functional>
 
-#include "grid/directory/local_directory.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/virtual_clock.h"
+#include "tests/directory/local_directory.h"
 
 namespace grid {
 namespace {

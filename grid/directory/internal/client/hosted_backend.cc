@@ -279,8 +279,6 @@ class HostedBackend final : public DirectoryBackend {
   }
 
   bool complete() const override { return complete_; }
-  std::optional<size_t> WatchesBeforeFeeds() const override { return kHostedWatchesBeforeFeeds; }
-  bool IsHosted() const override { return true; }
 
   std::unique_ptr<Subscription> Subscribe(const Selector& selector,
                                           SubscriptionSink& sink) override {

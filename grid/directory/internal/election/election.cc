@@ -277,7 +277,7 @@ void Election::UpdateMembers(const std::vector<std::string>& peers, TimePoint no
   known.insert(options_.self);
   // A member that can't lead asks only its voters, to know who does.
   if (IsVoter() || standing_ || leaving_) {
-    if (options_.asks_members) known.insert(lists().members.begin(), lists().members.end());
+    known.insert(lists().members.begin(), lists().members.end());
     known.insert(peers.begin(), peers.end());
     for (const auto& [name, member] : members_) {
       // A refusal keeps no member known, or a seed that was dropped would block for ever.

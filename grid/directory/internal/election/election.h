@@ -66,7 +66,6 @@ struct ElectionOptions {
   MemberLists lists = {};
   Duration lease = std::chrono::seconds(15);  // that this member grants as the leader
   Duration vote = kLongestVote;               // that this member relies on as a candidate
-  bool asks_members = true;                   // false: there are connections only to the voters
   ProcessId process = {};
 };
 

@@ -60,13 +60,12 @@ ElectionRounds::ElectionRounds(const DirectoryServerOptions& options, ElectionSe
                  .lists = std::move(setup.lists),
                  .lease = options.lease,
                  .vote = VoteFor(options.lease),
-                 .asks_members = !setup.links.fixed(),
                  .process = setup.process},
                 clock_->LeaseNow()),
       open_(setup.open),
       links_(std::move(setup.links)),
       untroubled_(clock_->LeaseNow()) {
-  host_->Close({});
+  host_->Close(/*leader=*/"");
   if (options.lease < kShortestSafeLease && election_.lists().voters.size() > 1) {
     log_->Log(LogLevel::kWarning,
               absl::StrCat("directory: a lease of ", options.lease.count(),
@@ -293,7 +292,7 @@ void ElectionRounds::Apply() {
       log_->Log(LogLevel::kWarning,
                 "directory: this node has lost the majority and is no longer the leader");
     }
-    host_->Close(known.leader.empty() ? std::vector<std::string>() : std::vector{known.leader});
+    host_->Close(known.leader);
   } else if (term.number != last_term_ || !host_->Extend(term.until, term.reserved)) {
     OpenTable(term);
   } else if (!term.holders.has_value()) {

@@ -30,17 +30,6 @@
 
 namespace grid::internal {
 
-// What a DirectoryServer needs besides its options to take part in an election.
-struct ElectionSetup {
-  std::string self;
-  MemberLists lists;
-  MemberLinks links;
-  // Members may join that are in no list, so the lists don't tell a new leader whom to wait for.
-  bool open = false;
-  ProcessId process = {};
-  uint64_t seed = 0;  // of the random incarnation; 0: chosen by the system
-};
-
 struct ElectionStatus {
   // As the functions of Election.
   std::string leader = {};
@@ -122,19 +111,6 @@ class ElectionRounds final : public std::enable_shared_from_this<ElectionRounds>
   LogLimit warnings_{std::chrono::hours(1), 16};
   std::vector<absl::AnyInvocable<void()>> leaving_;
   size_t farewells_ = 0;  // in flight
-};
-
-// Gives the rest of the library the election of a DirectoryServer.
-struct DirectoryServerAccess {
-  // As DirectoryServer::Serve, with `election` in place of DirectoryServerOptions::hosts.
-  static absl::StatusOr<std::unique_ptr<DirectoryServer>> Serve(
-      Registrar& registrar, DirectoryServerOptions options, std::optional<ElectionSetup> election);
-  // Null for a server without an election.
-  static std::shared_ptr<ElectionRounds> Rounds(const DirectoryServer& server) {
-    return server.rounds_;
-  }
-  static std::shared_ptr<RegistryHost> Host(const DirectoryServer& server) { return server.host_; }
-  static size_t ServedWatches(const DirectoryServer& server);  // on the server's thread
 };
 
 }  // namespace grid::internal

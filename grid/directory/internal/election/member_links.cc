@@ -5,18 +5,16 @@
 namespace grid::internal {
 
 absl::StatusOr<Connection> MemberLinks::To(const std::string& member, TimePoint now) {
-  Connection connection;
-  if (peers_.has_value()) connection = peers_->To(member);
-  if (const auto found = fixed_.find(member); found != fixed_.end()) connection = found->second;
+  Connection connection = peers_.To(member);
   if (connection.state() == ConnectionState::kConnected) {
     missing_.erase(member);
     return connection;
   }
   Missing& missing = missing_.try_emplace(member, Missing{.since = now}).first->second;
   missing.used = true;
-  if (missing.guest == nullptr && peers_.has_value() && now - missing.since >= guest_after_ &&
+  if (missing.guest == nullptr && now - missing.since >= guest_after_ &&
       !connection.peer()->awaits_node()) {
-    missing.guest = peers_->DialAsGuest(member);
+    missing.guest = peers_.DialAsGuest(member);
   }
   if (missing.guest != nullptr) {
     if (missing.guest->connected()) return missing.guest->connection();

@@ -10,7 +10,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <optional>
 #include <string>
 #include <utility>
 
@@ -26,13 +25,9 @@ class MemberLinks {
   // Members that start together usually connect within the default of `guest_after`.
   explicit MemberLinks(PeerAccess peers, Duration guest_after = std::chrono::seconds(1))
       : peers_(std::move(peers)), guest_after_(guest_after) {}
-  // Without a manager, only these connections are used.
-  explicit MemberLinks(std::map<std::string, Connection> fixed) : fixed_(std::move(fixed)) {}
 
-  bool fixed() const { return !peers_.has_value(); }
-  // As PeerAccess::Watch. There are no events without a manager.
   PeerWatch Watch(std::function<void(const PeerEvent&)> function) const {
-    return fixed() ? PeerWatch() : peers_->Watch(std::move(function));
+    return peers_.Watch(std::move(function));
   }
   // Returns a connection that is established. kPermissionDenied: the member refuses to connect.
   // kUnavailable: there is no connection yet.
@@ -47,9 +42,8 @@ class MemberLinks {
     bool used = true;
   };
 
-  std::optional<PeerAccess> peers_;
+  PeerAccess peers_;
   Duration guest_after_{0};
-  std::map<std::string, Connection> fixed_;
   std::map<std::string, Missing> missing_;
 };
 

@@ -1,5 +1,4 @@
-// LocalBackend: the backend in the process that keeps the table: for LocalDirectory, and for the
-// member that serves a hosted directory.
+// LocalBackend: the backend in the process that keeps the table.
 //
 // See DirectoryBackend for the thread.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_SERVER_LOCAL_BACKEND_H_

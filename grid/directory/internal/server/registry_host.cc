@@ -49,10 +49,10 @@ bool RegistryHost::Extend(TimePoint until, uint64_t epochs) {
   return true;
 }
 
-void RegistryHost::Close(std::vector<std::string> keepers) {
+void RegistryHost::Close(std::string leader) {
   std::lock_guard lock(mutex_);
   Drop();
-  keepers_ = std::move(keepers);
+  leader_ = std::move(leader);
 }
 
 std::optional<std::vector<std::string>> RegistryHost::CloseAndListHolders() {
@@ -81,11 +81,10 @@ bool RegistryHost::Keeps() const { return registry_ != nullptr && clock_->LeaseN
 
 absl::Status RegistryHost::Refusal() {
   // A table whose time has run out: we are the last to know who follows.
-  if (registry_ != nullptr || keepers_.empty()) {
+  if (registry_ != nullptr || leader_.empty()) {
     return NotLeaderError("the directory has no leader at the moment", "");
   }
-  const std::string& keeper = keepers_[referred_++ % keepers_.size()];
-  return NotLeaderError(absl::StrCat("the directory leader is ", keeper), keeper);
+  return NotLeaderError(absl::StrCat("the directory leader is ", leader_), leader_);
 }
 
 std::optional<uint64_t> RegistryHost::last_epoch() const {

@@ -3,7 +3,7 @@
 // Shared by the directories of one process and the handlers that serve it to others. Where several
 // hosts can keep the directory, each has one of these, and one of them has a table:
 //
-//   host->Close({"http://b:9000"});     // that host keeps the directory, as far as we know
+//   host->Close("http://b:9000");       // that host keeps the directory, as far as we know
 //   host->Open(options, until);         // we do, until then
 //   host->Extend(until, epochs);        // and longer
 //
@@ -49,9 +49,9 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   // Sets another `until`, and Registry::ReserveEpochs. False, and without effect, if there is no
   // table, or `until` has passed: another host may have kept the directory since.
   bool Extend(TimePoint until, uint64_t epochs);
-  // Drops the table, if there is one, and ends its watches. Each caller is referred to one of
-  // `keepers`, in turn.
-  void Close(std::vector<std::string> keepers);
+  // Drops the table, if there is one, and ends its watches. Callers are referred to `leader`,
+  // which is empty if none is known.
+  void Close(std::string leader);
   // Drops the table, and returns its Registry::Holders; nullopt without a table.
   std::optional<std::vector<std::string>> CloseAndListHolders();
   // Registry::AwaitUnknownMembers, if there is a table.
@@ -133,8 +133,7 @@ class RegistryHost final : public std::enable_shared_from_this<RegistryHost> {
   mutable std::mutex mutex_;
   std::unique_ptr<Registry> registry_ ABSL_GUARDED_BY(mutex_);  // null: kept elsewhere
   TimePoint until_ ABSL_GUARDED_BY(mutex_) = TimePoint::max();
-  std::vector<std::string> keepers_ ABSL_GUARDED_BY(mutex_);
-  size_t referred_ ABSL_GUARDED_BY(mutex_) = 0;  // callers
+  std::string leader_ ABSL_GUARDED_BY(mutex_);
   std::set<Watch*, OldestFirst> watches_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> unreachable_ ABSL_GUARDED_BY(mutex_);
   SubscriptionConfirmer confirmer_ ABSL_GUARDED_BY(mutex_);

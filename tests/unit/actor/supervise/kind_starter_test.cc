@@ -5,8 +5,8 @@
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 
-#include "grid/membership/static_membership.h"
 #include "tests/unit/actor/kind_world.h"
+#include "tests/unit/membership/fixed_members.h"
 
 namespace grid {
 namespace {
@@ -56,9 +56,8 @@ TEST_F(KindStarterTest, CalleeIsNotJudgedBeforeTheMembersAreKnown) {
   Process& client = Start("client", {}, /*client=*/true);
   table_.SetReachable("client", false);
   // Like the first view of gossip without seeds.
-  const auto empty = MakeStaticMembership({.io = &io_, .self = "client"});
-  ASSERT_TRUE(empty.ok()) << empty.status();
-  const KindStarter merging(*client.names, **empty, client.caller,
+  FixedMembers empty(io_, "client", {});
+  const KindStarter merging(*client.names, empty, client.caller,
                             {.io = &io_, .clock = clock_, .registered = client.members.get()});
   EXPECT_TRUE(members_unknown(*client.starter));
   EXPECT_TRUE(members_unknown(merging));
