@@ -92,8 +92,8 @@ class ActorContext {
   uint64_t epoch() const;
   // Tells whether the actor still holds its name. Check it before every step that needs the name.
   const LeaseToken& lease() const;
-  // An isolated actor has a system if its host is a Node, or the program provides one; see
-  // RunIsolatedActor. Otherwise this throws std::logic_error, which fails the message.
+  // For an isolated actor whose IsolatedClient is empty this throws std::logic_error, which fails the
+  // message; see RunIsolatedActor.
   ActorSystem& system() const;
   // Where the actor's coroutines run, for work that it starts itself. Such work may run while
   // handlers wait, and must end with the actor (OnStop).

@@ -65,7 +65,7 @@ struct ActorRuntime {
   // Replaces the way in which an actor stops itself; null: its cell stops. Set where the mailbox is
   // in another process, and has to end first.
   std::function<void(StopMode)> stop_self = nullptr;
-  // In place of `system` in the process of a plugin's actor, which connects at the first use.
+  // In place of `system` in the process of an isolated actor, which connects at the first use.
   std::function<ActorSystem&()> lazy_system = nullptr;
   Totals<ActorStats> counters;
   LetterLedger letters;

@@ -65,8 +65,6 @@ struct ActorSystemOptions {
   ActorLimits limits = {};
   // How long Stop lets actors process the messages in their mailboxes before it kills them.
   std::chrono::milliseconds drain{30'000};
-  // The sending actor if To() names none. Useful for a process that runs a single actor.
-  std::optional<Name> from = std::nullopt;
 
   // Null: the manager's real clock, DefaultLog. The clock must be the manager's.
   std::shared_ptr<Clock> clock = nullptr;
@@ -123,8 +121,7 @@ class ActorSystem {
 
   // Returns a handle for sending to the targets of `selector`. If an argument is invalid
   // (Selector::Check, Routing::Check, CallPolicy::Check), every operation fails with that error.
-  // `from` is the sending actor that the receiver sees in Sender. It defaults to
-  // ActorSystemOptions::from.
+  // `from` is the sending actor that the receiver sees in Sender.
   Recipients To(Selector selector, Routing routing = {}, CallPolicy policy = {},
                 std::optional<Name> from = std::nullopt) const;
 

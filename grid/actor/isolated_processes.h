@@ -36,6 +36,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -58,8 +59,6 @@ struct IsolatedProcessesOptions {
   boost::asio::io_context* io = nullptr;
   // The program to run, which needs the hook and the same kinds.
   std::string program = "/proc/self/exe";
-  // Passed to the process, besides the environment of the host. Not visible in a list of processes.
-  IsolatedSettings settings = {};
   // Time from the start of the process until its actor has started. After that the process is
   // killed, and the start fails with kDeadlineExceeded.
   std::chrono::milliseconds start{10'000};
@@ -72,7 +71,7 @@ struct IsolatedProcessesOptions {
   size_t max_line_bytes = 4096;                // of standard error; longer lines are split
   std::shared_ptr<LogSink> log = nullptr;      // null: DefaultLog
   // For the library: how the process of a Node's actor connects to the host's cluster.
-  IsolatedSettings node_settings = {};
+  std::map<std::string, std::string> node_settings = {};
 };
 
 // Totals, except the fields marked as gauges.

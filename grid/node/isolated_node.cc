@@ -1,5 +1,6 @@
-// RunIsolatedActor. Without an IsolatedClient, the process becomes a client of its host's cluster at the
-// first ActorContext::system, so an actor that never sends gets neither credentials nor connections.
+// RunIsolatedActor. The process becomes a client at the first ActorContext::system, so an actor that
+// never sends gets neither credentials nor connections.
+#include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <future>
@@ -8,7 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "grid/actor/internal/isolated/isolated_system.h"
+#include "grid/actor/internal/isolated/isolated_main.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/node.h"
 #include "grid/node/node_parts.h"
@@ -18,14 +19,14 @@ namespace grid {
 std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kinds,
                                     const IsolatedClientFunction& client) {
   std::optional<Node> node;
-  const auto system = [&node](const IsolatedSettings& settings,
-                              const std::string& local) -> ActorSystem& {
+  const auto system = [&node](const NodeOptions& given, const std::string& local) -> ActorSystem& {
     const auto connect = [&] {
-      NodeOptions options = internal::ClientOptionsFrom(settings, local);
-      options.manager.insecure = true;  // its member may have a CA and yet dial http names
+      NodeOptions options = given;
+      options.client = true;
+      if (options.local.empty()) options.local = local;
       // Stay within IsolatedProcessesOptions::start and stop. A client that is late keeps trying.
-      options.start_timeout = std::chrono::seconds(5);
-      options.drain_timeout = std::chrono::seconds(2);
+      options.start_timeout = std::min(options.start_timeout, std::chrono::milliseconds(5'000));
+      options.drain_timeout = std::min(options.drain_timeout, std::chrono::milliseconds(2'000));
       return node.emplace(std::move(options)).Start();
     };
     // Start on another thread, because an actor's thread may defer the work that it posts.
@@ -37,7 +38,8 @@ std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kind
     const absl::Status stopped = node.has_value() ? node->Stop() : absl::OkStatus();
     if (!stopped.ok()) std::fprintf(stderr, "%s\n", stopped.ToString().c_str());
   };
-  return internal::RunIsolatedWith(argc, argv, kinds, client, {system, stop});
+  return internal::RunIsolatedWith(argc, argv, kinds, client,
+                                   {internal::ClientOptionsFrom, system, stop});
 }
 
 }  // namespace grid

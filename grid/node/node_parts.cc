@@ -80,11 +80,12 @@ std::map<std::string, std::string*> InheritedOptions(NodeOptions& options) {
 
 }  // namespace
 
-NodeOptions ClientOptionsFrom(IsolatedSettings settings, const std::string& local) {
+NodeOptions ClientOptionsFrom(std::map<std::string, std::string> settings) {
   NodeOptions options{.client = true, .workers = 1, .actor_threads = 1};
   for (const auto& [name, field] : InheritedOptions(options)) *field = settings[name];
   // That member outlives the client, and knows the others.
-  options.members = {std::exchange(options.local, local)};
+  options.members = {std::exchange(options.local, {})};
+  options.manager.insecure = true;  // the member may have a CA and yet dial http names
   if (!IsEtcd(options)) options.directory = "hosted";
   return options;
 }

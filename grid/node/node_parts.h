@@ -43,9 +43,9 @@ class IoGate;
 class Reviver;
 class SettingsComparison;
 
-// The options of a client with the name `local` that connects to the member with these
+// The options of a client that connects to the member with these
 // IsolatedProcessesOptions::node_settings, and has its credentials.
-NodeOptions ClientOptionsFrom(IsolatedSettings settings, const std::string& local);
+NodeOptions ClientOptionsFrom(std::map<std::string, std::string> settings);
 
 class NodeParts {
  public:

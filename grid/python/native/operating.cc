@@ -1,6 +1,7 @@
 // The functions of a member for its reloads, its plugins and its isolated actors.
 #include "grid/python/native/owned_node.h"
 
+#include <map>
 #include <string>
 #include <thread>
 #include <utility>
@@ -31,10 +32,10 @@ TextPairs TextsOf(const NodeOptions& options) {
 // The options of a client in another process, with this member's credentials and store. Some are empty.
 TextPairs ClientOptions(const NodeHandle& node) {
   const NodeSettings& settings = node->services().settings;
-  IsolatedSettings member = {{"manager.token", settings.node.manager.token}};
+  std::map<std::string, std::string> member = {{"manager.token", settings.node.manager.token}};
   for (const auto& [name, text] : TextsOf(settings.node)) member[name] = text;
   member["local"] = node->name();
-  const NodeOptions client = internal::ClientOptionsFrom(std::move(member), "");
+  const NodeOptions client = internal::ClientOptionsFrom(std::move(member));
   TextPairs options = TextsOf(client);
   options.emplace_back("members", client.members[0]);
   options.emplace_back("token", client.manager.token);

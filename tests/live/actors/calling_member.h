@@ -32,8 +32,7 @@ class CallingMember {
   // `hosts`: all members; the first one serves the directory. With `kinds` it hosts actors, also in
   // processes of their own, which run `program`.
   CallingMember(const std::vector<std::string>& hosts, size_t number,
-                std::optional<KindTable> kinds = std::nullopt, const std::string& program = "",
-                IsolatedSettings settings = {}) {
+                std::optional<KindTable> kinds = std::nullopt, const std::string& program = "") {
     manager_.emplace(NodeOptions(hosts[number], kToken));
     for (const std::string& host : hosts) {
       if (host == hosts[number]) continue;
@@ -50,10 +49,8 @@ class CallingMember {
     EXPECT_TRUE(actors.ok()) << actors.status();
     actors_ = *std::move(actors);
     if (kinds.has_value()) {
-      processes_.emplace(IsolatedProcessesOptions{.io = &thread_.io(),
-                                                  .program = program,
-                                                  .settings = std::move(settings),
-                                                  .log = NullLog()});
+      processes_.emplace(
+          IsolatedProcessesOptions{.io = &thread_.io(), .program = program, .log = NullLog()});
       kinds_.emplace(
           *std::move(kinds), *actors_,
           KindHostOptions{.io = &thread_.io(), .isolate = processes_->isolate(), .log = NullLog()});

@@ -40,11 +40,9 @@ class Target final : public Actor {
     On(kEcho,
        [heard](const std::string& text, ActorContext& context) -> absl::StatusOr<std::string> {
          const Sender& sender = context.sender();
-         const std::string who = sender.actor.has_value() ? sender.actor->text() : "nobody";
          std::lock_guard lock(heard->mutex);
          heard->texts.push_back(text);
-         return absl::StrCat(who, sender.process.is_client ? " in client " : " in member ",
-                             sender.process.host);
+         return absl::StrCat(sender.process.is_client ? "client " : "member ", sender.process.host);
        });
   }
 };
@@ -54,7 +52,7 @@ class WorkersMember : public CallingMember {
   using CallingMember::CallingMember;
 
   StartAnswer StartWorker(const std::string& key) {
-    return Start({.name = *Name::Parse("test/worker/" + key)});
+    return Start({.name = *Name::Parse("test/worker/" + key), .parameters = client});
   }
   absl::Status StartTarget(const std::shared_ptr<HeardNumbers>& heard) {
     return actors()
@@ -74,16 +72,18 @@ class WorkersMember : public CallingMember {
     if (!answer.ok()) return answer.status();
     return answer->value;
   }
+
+  StartParameters client;  // for IsolatedClientOf
 };
 
 bool Exists(int64_t pid) { return kill(static_cast<pid_t>(pid), 0) == 0; }
 
 class IsolatedCallsTest : public ::testing::Test {
  protected:
-  void Make() { Make({{"host", hosts_[0]}, {"token", kToken}}); }
-  void Make(IsolatedSettings settings) {
+  void Make() {
     first_.emplace(hosts_, 0);
-    second_.emplace(hosts_, 1, IsolatedKinds(), kHost, std::move(settings));
+    second_.emplace(hosts_, 1, IsolatedKinds(), kHost);
+    second_->client = {{"_member", hosts_[0]}, {"_token", kToken}};
   }
 
   const std::vector<std::string> hosts_ = {OwnHost(0), OwnHost(1)};
@@ -99,7 +99,7 @@ TEST_F(IsolatedCallsTest, AWorkerCallsAndSendsToAnotherMember) {
 
   const absl::StatusOr<std::string> answer = second_->Ask("1", kCallOn, "test/target");
   ASSERT_TRUE(answer.ok()) << answer.status();
-  EXPECT_EQ(*answer, absl::StrCat("test/worker/1 in client test/worker/1@", started.epoch));
+  EXPECT_EQ(*answer, absl::StrCat("client test/worker/1@", started.epoch));
   const absl::StatusOr<NoPayload> sent = second_->Ask("1", kSendOn, "test/target/1");
   EXPECT_TRUE(sent.ok()) << sent.status();
   std::lock_guard lock(heard_->mutex);
@@ -110,6 +110,11 @@ TEST_F(IsolatedCallsTest, WorkerOfANodeJoinsItsClusterUnlessItHasAClientFunction
   const std::string node = "GRID_TEST_NODE=" + hosts_[0];
   EXPECT_EQ(RunProgram({"env", node, "GRID_TEST_NO_CLIENT=1", kHost}).out, "OK\n");
   EXPECT_THAT(RunProgram({"env", node, kHost}).out, ::testing::HasSubstr("system"));
+}
+
+TEST_F(IsolatedCallsTest, AWorkerWithItsOwnClientStartsAnotherActor) {
+  EXPECT_EQ(RunProgram({"env", "GRID_TEST_NODE=" + hosts_[0], "GRID_TEST_OWN_CLIENT=1", kHost}).out,
+            "OK\n");
 }
 
 TEST_F(IsolatedCallsTest, WorkersCallAtTheSameTime_UnderNamesOfTheirOwn) {
@@ -165,20 +170,23 @@ TEST_F(IsolatedCallsTest, TheEndOfItsHostWaitsForNoWorker) {
 }
 
 TEST_F(IsolatedCallsTest, WithoutItsClientAWorkerDoesNotStart) {
-  Make({{"error", "no token for you"}});
+  Make();
+  second_->client = {{"_error", "no token for you"}};
   const StartAnswer refused = second_->StartWorker("1");
   EXPECT_EQ(refused.what, StartAnswer::kFailed);
   EXPECT_EQ(refused.code, static_cast<int>(absl::StatusCode::kPermissionDenied));
   EXPECT_EQ(refused.text, "the client of the actor's process: no token for you");
-  second_.reset();
-  second_.emplace(hosts_, 1, IsolatedKinds(), kHost,
-                  IsolatedSettings{{"host", "nowhere"}, {"token", kToken}});
-  const StartAnswer unmade = second_->StartWorker("1");
-  EXPECT_EQ(unmade.code, static_cast<int>(absl::StatusCode::kInvalidArgument)) << unmade.text;
-  second_.reset();
-  second_.emplace(hosts_, 1, IsolatedKinds(), kHost, IsolatedSettings{{"host", hosts_[0]}});
+  second_->client = {{"_member", hosts_[0]}};
   const StartAnswer thrown = second_->StartWorker("1");
   EXPECT_EQ(thrown.code, static_cast<int>(absl::StatusCode::kInternal)) << thrown.text;
+}
+
+TEST_F(IsolatedCallsTest, InvalidOptionsOfItsClientFailTheMessageThatNeedsThem) {
+  Make();
+  second_->client["_member"] = "ftp://nowhere";
+  ASSERT_EQ(second_->StartWorker("1").what, StartAnswer::kStarted);
+  EXPECT_THAT(second_->Ask("1", kCallOn, "test/target").status().ToString(),
+              ::testing::HasSubstr("NodeOptions::members"));
 }
 
 }  // namespace

@@ -2,7 +2,8 @@
 // process of its own, prints that one's pid, and waits for ever.
 //
 // With GRID_TEST_NODE=ADDRESS it is a Node, in which one such actor starts and calls another. With
-// GRID_TEST_NO_CLIENT too, the actors have no client function.
+// GRID_TEST_NO_CLIENT too, the actors have no client function, and with GRID_TEST_OWN_CLIENT they
+// have options of their own.
 #include <unistd.h>
 
 #include <cstdio>
@@ -39,6 +40,11 @@ int main(int argc, char** argv) {
   }
   grid::IsolatedClientFunction client = grid::live::IsolatedClientOf;
   if (std::getenv("GRID_TEST_NO_CLIENT") != nullptr) client = nullptr;
+  if (std::getenv("GRID_TEST_OWN_CLIENT") != nullptr) {
+    client = [](const grid::IsolatedClientArguments&) {
+      return grid::IsolatedClient{grid::NodeOptions{.members = {std::getenv("GRID_TEST_NODE")}}};
+    };
+  }
   if (const auto code = grid::RunIsolatedActor(argc, argv, kinds, client)) return *code;
   if (const char* const address = std::getenv("GRID_TEST_NODE"))
     return RunNode(address, *kinds.Find(*grid::Name::Parse("test/worker/1")));

@@ -17,8 +17,6 @@
 #include "grid/actor/actor_system.h"
 #include "grid/actor/isolated_client.h"
 #include "grid/actor/kind.h"
-#include "grid/directory/directory_client.h"
-#include "tests/directory/hosted_by_hand.h"
 
 namespace grid::live {
 
@@ -171,25 +169,17 @@ inline KindTable IsolatedKinds() {
   return kinds;
 }
 
-// Settings: host, the one member that there is to reach, which serves the directory, and its token;
-// without, the worker reaches nobody. error: why there can't be a client.
+// The start parameters _member and _token say how the worker reaches others; without them it reaches
+// none. _error: why there can't be a client.
 inline absl::StatusOr<IsolatedClient> IsolatedClientOf(const IsolatedClientArguments& arguments) {
-  const IsolatedSettings& settings = arguments.settings;
-  if (const auto error = settings.find("error"); error != settings.end()) {
-    return absl::PermissionDeniedError(error->second);
-  }
-  IsolatedClient client;
-  if (settings.empty()) return client;
-  const std::string host = settings.at("host");
-  client.manager.token = settings.at("token");
-  client.manager.log = NullLog();
-  client.manager.timeouts.redial_min = std::chrono::milliseconds(10);
-  client.manager.timeouts.redial_max = std::chrono::milliseconds(50);
-  client.peers = {host};
-  client.directory = [host](Manager& manager, const DirectoryOptions& options) {
-    return MakeDirectory(options, MakeHostedBackend(manager.Connection(host), *options.io));
-  };
-  return client;
+  const StartParameters& parameters = arguments.start.parameters;
+  if (parameters.contains("_error")) return absl::PermissionDeniedError(parameters.at("_error"));
+  if (!parameters.contains("_member")) return IsolatedClient();
+  grid::NodeOptions options{
+      .members = {parameters.at("_member")}, .workers = 1, .actor_threads = 1};
+  options.manager.token = parameters.at("_token");
+  options.manager.log = NullLog();
+  return IsolatedClient{.node = std::move(options)};
 }
 
 }  // namespace grid::live

@@ -1,18 +1,22 @@
-// The process of an isolated actor: RunIsolatedActor, and what it runs.
+#include "grid/actor/internal/isolated/isolated_main.h"
+
 #include <signal.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <charconv>
 #include <cstdlib>
+#include <exception>
 #include <functional>
 #include <future>
 #include <map>
 #include <memory>
 #include <stdexcept>
+#include <string>
 #include <string_view>
 #include <thread>
 #include <utility>
@@ -23,11 +27,11 @@
 #include "grid/actor/internal/host/actor_cell.h"
 #include "grid/actor/internal/host/reply_to.h"
 #include "grid/actor/internal/isolated/isolated_pipe.h"
-#include "grid/actor/internal/isolated/isolated_system.h"
 #include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/loop/io_strand.h"
 #include "handlers/internal/resources.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid {
 namespace internal {
@@ -166,35 +170,20 @@ class IsolatedMain {
       return FailStart(absl::NotFoundError(
           absl::StrCat("this program has no kind for ", arguments->name.text())));
     }
-    if (client_ != nullptr) {
-      if (frame.of_node) (void)pipe_->Send({.what = IsolatedFrame::kOwnClient});
-      absl::StatusOr<std::unique_ptr<IsolatedSystem>> system =
-          IsolatedSystem::Make(io_, client_,
-                               {.start = *arguments,
-                                .settings = std::move(frame.settings),
-                                .local = IsolatedClientName(arguments->name, frame.epoch)});
-      if (!system.ok()) return FailStart(system.status());
-      system_ = *std::move(system);
-    }
     lease_ = std::make_shared<LeaseToken::State>(
         RealClock(), FromWire(frame.time) + LeaseToken::SuspendedBy(*RealClock()));
-    runtime_ = std::make_shared<ActorRuntime>(io_, actors_, RealClock(), DefaultLog(),
-                                              system_ == nullptr ? nullptr : &system_->actors());
+    runtime_ = std::make_shared<ActorRuntime>(io_, actors_, RealClock(), DefaultLog());
     // Its mailbox is with the host, which then stops us.
     runtime_->stop_self = [this](StopMode mode) {
       Say({.what = IsolatedFrame::kStop, .mode = static_cast<uint8_t>(mode)});
     };
     const Name name = arguments->name;
-    if (client_ == nullptr && frame.of_node) {
-      runtime_->lazy_system = [this,
-                               local = IsolatedClientName(name, frame.epoch)]() -> ActorSystem& {
-        // Refuse to wait for the settings on the thread that must receive them.
-        if (io_.get_executor().running_in_this_thread() && !has_node_settings_)
-          throw std::logic_error(
-              "call system() once in a handler before OnCancel or OnLost uses it");
-        static const IsolatedSettings settings = FetchNodeSettings();
-        return node_.system(settings, local);
-      };
+    const std::string local = IsolatedClientName(name, frame.epoch);
+    if (client_ == nullptr) {
+      if (frame.of_node) UseMembersCredentials(local);
+    } else if (const absl::Status used = UseOwnClient({*arguments, local}); !used.ok()) {
+      return FailStart(
+          {used.code(), absl::StrCat("the client of the actor's process: ", used.message())});
     }
     ActorOptions options = kind->options;
     options.idle = {};  // the host decides when an idle actor stops
@@ -208,6 +197,29 @@ class IsolatedMain {
         }));
   }
 
+  void UseMembersCredentials(const std::string& local) {
+    runtime_->lazy_system = [this, local]() -> ActorSystem& {
+      // Refuse to wait for the settings on the thread that must receive them.
+      if (io_.get_executor().running_in_this_thread() && !has_node_settings_)
+        throw std::logic_error("call system() once in a handler before OnCancel or OnLost uses it");
+      static const NodeOptions options = node_.inherit(FetchNodeSettings());
+      return node_.system(options, local);
+    };
+  }
+
+  absl::Status UseOwnClient(const IsolatedClientArguments& arguments) {
+    (void)pipe_->Send({.what = IsolatedFrame::kOwnClient});
+    absl::StatusOr<IsolatedClient> client;
+    try {
+      client = client_(arguments);
+    } catch (...) {
+      return absl::InternalError(ExceptionText(std::current_exception()));
+    }
+    if (!client.ok() || !client->node.has_value()) return client.status();
+    runtime_->lazy_system = std::bind_front(node_.system, *client->node, arguments.local);
+    return absl::OkStatus();
+  }
+
   // The actor's threads.
   absl::StatusOr<std::unique_ptr<Actor>> MakeGuest(const Kind& kind, const StartArguments& start) {
     absl::StatusOr<std::unique_ptr<Actor>> actor = kind.factory(start);
@@ -216,8 +228,8 @@ class IsolatedMain {
       Say({.what = IsolatedFrame::kHandled, .id = id});
     });
   }
-  IsolatedSettings FetchNodeSettings() {
-    std::future<IsolatedSettings> settings = node_settings_.get_future();
+  std::map<std::string, std::string> FetchNodeSettings() {
+    std::future<std::map<std::string, std::string>> settings = node_settings_.get_future();
     Say({.what = IsolatedFrame::kNodeSettings});
     return settings.get();
   }
@@ -236,13 +248,7 @@ class IsolatedMain {
     (void)pipe_->Send({.what = IsolatedFrame::kStarted, .time = has_stop_hook ? limit.count() : 0},
                       PayloadOf(absl::OkStatus()));
     cell_->OnStopped(
-        [this](const absl::Status& why) { PostTo(io_, [this, why] { OnStopped(why); }); });
-  }
-
-  void OnStopped(const absl::Status& why) {
-    node_.stop();
-    if (system_ == nullptr) return Finish(why);
-    system_->Stop([this, why] { Finish(why); });
+        [this](const absl::Status& why) { PostTo(io_, [this, why] { Finish(why); }); });
   }
 
   void Put(IsolatedFrame frame, Buffer payload) {
@@ -279,6 +285,7 @@ class IsolatedMain {
 
   // The actor is gone. Letters that are on their way are refused until the host has stopped, too.
   void Finish(const absl::Status& why) {
+    node_.stop();
     const bool hook_failed = runtime_->counters[&ActorStats::stop_hooks_failed].load() > 0;
     (void)pipe_->Send({.what = IsolatedFrame::kStopped, .hook_failed = hook_failed},
                       PayloadOf(why));
@@ -297,8 +304,7 @@ class IsolatedMain {
   const asio::executor_work_guard<asio::io_context::executor_type> work_{actors_.get_executor()};
   std::shared_ptr<IsolatedPipe> pipe_;
   std::shared_ptr<LeaseToken::State> lease_;
-  std::unique_ptr<IsolatedSystem> system_;  // null: the actor reaches nobody
-  std::promise<IsolatedSettings> node_settings_;
+  std::promise<std::map<std::string, std::string>> node_settings_;
   bool has_node_settings_ = false;
   std::shared_ptr<ActorRuntime> runtime_;
   std::shared_ptr<ActorCell> cell_;
@@ -308,6 +314,13 @@ class IsolatedMain {
 };
 
 }  // namespace
+
+std::string IsolatedClientName(const Name& actor, uint64_t epoch) {
+  constexpr size_t kMaxActorText = 200;  // of 255 bytes that a client's name may have
+  const std::string& text = actor.text();
+  return absl::StrCat(text.substr(text.size() - std::min(text.size(), kMaxActorText)), "@", epoch);
+}
+
 }  // namespace internal
 
 std::optional<Name> IsolatedActorName(int argc, char** argv) {

@@ -41,8 +41,7 @@ inline constexpr int kIsolatedPluginFd = 4;
 
 struct IsolatedFrame {
   enum What : uint8_t {
-    kStart = 0,    // to the process, first: start, epoch, time (of the lease), the caller's
-                   // process, settings
+    kStart = 0,    // to the process, first: start, epoch, time (of the lease), the caller's process
     kStarted = 1,  // from it: the outcome is the payload; time (the stop hook's limit, or 0)
     kLetter = 2,   // to it: id, the sender, time (the deadline); Letter::content() is the payload
     kCancel = 3,   // to it: id
@@ -57,7 +56,7 @@ struct IsolatedFrame {
   uint8_t what = kStart;
   uint64_t id = 0;
   StartMessage start = {};
-  std::map<std::string, std::string> settings = {}, node_settings = {};
+  std::map<std::string, std::string> node_settings = {};
   uint64_t epoch = 0;
   int64_t time = 0;              // ns
   uint64_t max_frame_bytes = 0;  // of kStart: what the host takes
@@ -77,10 +76,10 @@ struct IsolatedFrame {
   bool of_node = false;     // of kStart: the host has node_settings
   std::string topic = {};   // Sender::topic
   uint8_t acknowledge = 0;  // Letter::acknowledge
-  MSGPACK_DEFINE_MAP(what, id, start, settings, epoch, time, max_frame_bytes, type_bytes, nil, host,
-                     instance, address, tls_subject, actor, client, published, mode, traceparent,
-                     tracestate, metadata, source, role, subject, alternative_names, node_settings,
-                     hook_failed, of_node, excess_us, topic, acknowledge);
+  MSGPACK_DEFINE_MAP(what, id, start, epoch, time, max_frame_bytes, type_bytes, nil, host, instance,
+                     address, tls_subject, actor, client, published, mode, traceparent, tracestate,
+                     metadata, source, role, subject, alternative_names, node_settings, hook_failed,
+                     of_node, excess_us, topic, acknowledge);
 };
 
 // An outcome as a payload, with all that its status carries, and back.

@@ -136,7 +136,6 @@ void IsolatedProcess::Start(IsolatedFrame start, LeaseToken lease, StopFunction 
   limit_timer_.Set(runner_->clock().Now() + runner_->options().start);
   lease_told_ = lease_.until();
   start.time = ToWire(lease_told_);
-  start.settings = runner_->options().settings;
   start.of_node = !runner_->options().node_settings.empty();
   start.max_frame_bytes = runner_->options().max_frame_bytes;
   lease_timer_.Set(runner_->clock().Now() + kLeasePeriod);

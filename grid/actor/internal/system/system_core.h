@@ -67,7 +67,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   Recipients To(Selector selector, Routing routing, const CallPolicy& policy,
                 std::optional<Name> from) const;
   Recipients To(std::string_view name, const CallPolicy& policy) const {
-    return Recipients(RecipientsCore::Make(context_, name, policy, options_.from));
+    return Recipients(RecipientsCore::Make(context_, name, policy, std::nullopt));
   }
   const std::shared_ptr<RecipientsContext>& context() const { return context_; }
   TopicTable& publishers() { return publishers_; }

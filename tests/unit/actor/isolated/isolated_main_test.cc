@@ -1,4 +1,4 @@
-#include "grid/actor/internal/isolated/isolated_system.h"
+#include "grid/actor/internal/isolated/isolated_main.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 namespace grid::internal {
 namespace {
 
-TEST(IsolatedSystemTest, ItsClientHasTheNameOfTheActor_AndTheEpochThatNoOtherHas) {
+TEST(IsolatedMainTest, ItsClientHasTheNameOfTheActor_AndTheEpochThatNoOtherHas) {
   EXPECT_EQ(IsolatedClientName(*Name::Parse("shop/cart/1"), 7), "shop/cart/1@7");
   const std::string key(200, 'k');
   const Name name = *Name::Parse("shop/cart/" + key);
