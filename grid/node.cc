@@ -22,6 +22,7 @@
 #include "grid/base/host_url.h"
 #include "grid/discovery/internal/seeds.h"
 #include "grid/loop/io_strand.h"
+#include "grid/membership/internal/published_view.h"
 #include "grid/node/call_trace.h"
 #include "grid/node/cluster_discovery.h"
 #include "grid/node/compared_settings.h"
@@ -63,8 +64,8 @@ milliseconds LeftUntil(steady_clock::time_point end) {
 }
 
 // Waits for a view that is as `wanted` says; kDeadlineExceeded, without a text, at the `end`.
-template <typename Wanted>
-absl::Status AwaitView(Membership& members, steady_clock::time_point end, Wanted wanted) {
+template <typename Members, typename Wanted>
+absl::Status AwaitView(Members& members, steady_clock::time_point end, Wanted wanted) {
   absl::StatusOr<MembershipWatcher> watcher = members.Watch();
   if (!watcher.ok()) return watcher.status();
   for (;;) {

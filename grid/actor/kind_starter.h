@@ -50,6 +50,7 @@ class Manager;
 namespace internal {
 class IoGate;
 class MemberCaller;
+class PublishedView;
 }  // namespace internal
 
 struct StartRequest {
@@ -111,7 +112,7 @@ struct KindStarterOptions {
   uint64_t seed = 0;                       // for choices and pauses; 0: random
   // For the library: the directory's list of members, if the starter's Membership merges that into
   // its views. It must outlive the starter.
-  const Membership* registered = nullptr;
+  const internal::PublishedView* registered = nullptr;
 };
 
 class KindStarter {

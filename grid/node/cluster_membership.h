@@ -1,6 +1,5 @@
 // ClusterMembership: the members of a Node's cluster. They find each other by gossip, and each is
-// registered in the directory too: for members of a release without gossip, for those that only the
-// directory knows of, and for who lists names.
+// registered in the directory too: for revival, and for members that only the directory knows of.
 //
 // Any thread, but the destructor must run on a thread that runs `io`, or while none does. The Manager
 // and the Directory must outlive it.
@@ -26,6 +25,9 @@
 
 namespace grid::internal {
 
+class DirectoryMember;
+class PublishedView;
+
 class ClusterMembership final : public Membership {
  public:
   // `lease`: the directory's. kInvalidArgument names the option.
@@ -36,7 +38,7 @@ class ClusterMembership final : public Membership {
 
   GossipMembership& gossip() const { return *parts_->gossip; }
   // As the directory lists them.
-  Membership& registered() const { return *parts_->registered; }
+  PublishedView& registered() const;
   // The members that this one can't reach although others can, where that counts against this
   // one. A broken link counts against the end that reaches fewer members, and against both if they
   // reach as many. A member that is still joining counts against no other. A link to an
@@ -59,7 +61,7 @@ class ClusterMembership final : public Membership {
     Manager& manager;
     Directory& directory;
     std::unique_ptr<GossipMembership> gossip;
-    std::unique_ptr<Membership> registered;
+    std::shared_ptr<DirectoryMember> registered;
   };
 
   explicit ClusterMembership(std::shared_ptr<Parts> parts) : parts_(std::move(parts)) {}

@@ -24,6 +24,7 @@
 #include "grid/directory/internal/server/registry_host.h"
 #include "grid/loop/io_gate.h"
 #include "grid/loop/io_strand.h"
+#include "grid/membership/internal/published_view.h"
 #include "grid/node/cluster_discovery.h"
 #include "grid/node/cluster_service.h"
 #include "grid/node/compared_settings.h"

@@ -21,7 +21,6 @@
 #include "grid/directory/directory_options.h"
 #include "grid/directory/etcd_directory.h"
 #include "grid/jwt_authenticator.h"
-#include "grid/membership/directory_membership.h"
 #include "grid/membership/member.h"
 #include "grid/metrics.h"
 #include "grid/options.h"
@@ -78,8 +77,7 @@ void Spellings(boost::asio::io_context& io, const grid::Path& path, const grid::
   ignore(grid::DirectoryOptions{.io = &io}, grid::DirectoryLimits{.max_watches = 1},
          grid::BackOff{.first = seconds(1)}, grid::CallPolicy{.deadline = seconds(2)},
          grid::EtcdOptions{.endpoints = {"http://127.0.0.1:2379"}}, grid::Entry{.name = name},
-         grid::HolderInfo{.member = "a"}, grid::Member{.name = "a"},
-         grid::DirectoryMembershipOptions{.io = &io});
+         grid::HolderInfo{.member = "a"}, grid::Member{.name = "a"});
 
   ignore(grid::ActorSystemOptions{.io = &io}, grid::ActorOptions{.mailbox = {.capacity = 1}},
          grid::Kind{.path = path, .factory = nullptr}, grid::KindHostOptions{.io = &io},

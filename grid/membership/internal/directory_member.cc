@@ -11,25 +11,23 @@ namespace grid::internal {
 namespace {
 
 constexpr std::chrono::milliseconds kLargeViewPause{300};
+constexpr size_t kMaxWatches = 1'000;
 
 absl::Status Left() { return absl::CancelledError("this node has left the cluster"); }
 
 }  // namespace
 
-DirectoryMember::DirectoryMember(Directory& directory, DirectoryMembershipOptions options,
-                                 Name name)
+DirectoryMember::DirectoryMember(Directory& directory, DirectoryMemberOptions options, Name name)
     : options_(std::move(options)),
       name_(std::move(name)),
-      board_(std::make_shared<PublishedView>(*options_.io, options_.max_watches)),
+      board_(std::make_shared<PublishedView>(*options_.io, kMaxWatches)),
       directory_(&directory),
       random_(options_.seed != 0 ? options_.seed : std::random_device()()),
       attributes_(options_.attributes),
-      retry_(*options_.io, *options_.clock, options_.back_off, random_, [this] { Sync(); }),
-      table_({.suspect = options_.suspect,
-              .forget = options_.forget,
-              .max_members = options_.max_members}),
+      retry_(*options_.io, *options_.clock, BackOff(), random_, [this] { Sync(); }),
+      table_(options_.table),
       tombstones_(options_.max_tombstones),
-      watch_retry_(*options_.io, *options_.clock, options_.back_off, random_, [this] { Watch(); }),
+      watch_retry_(*options_.io, *options_.clock, BackOff(), random_, [this] { Watch(); }),
       table_timer_(*options_.io, *options_.clock,
                    [this] { Publish(table_.Tick(options_.clock->Now())); }),
       take_down_(*options_.io, *options_.clock, [this] { TakeDown(); }) {
@@ -42,9 +40,30 @@ MembershipStats DirectoryMember::Stats() const {
   return stats;
 }
 
-void DirectoryMember::LetGoOfDirectory() {
-  std::lock_guard lock(directory_mutex_);
-  directory_ = nullptr;
+absl::StatusOr<std::shared_ptr<DirectoryMember>> DirectoryMember::Join(
+    Directory& directory, DirectoryMemberOptions options) {
+  const absl::StatusOr<std::string> segment = SegmentOf(options.member);
+  if (!segment.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("NodeOptions::local: ", segment.status().message()));
+  }
+  absl::StatusOr<Name> name = Name::Parse(absl::StrCat(kMemberPath, "/", *segment));
+  if (!name.ok()) return name.status();
+  if (options.clock == nullptr) options.clock = RealClock();
+  options.log = GuardedLog(options.log);
+  std::shared_ptr<DirectoryMember> self(
+      new DirectoryMember(directory, std::move(options), *std::move(name)));
+  PostTo(self->io(), [self] { self->Start(); });
+  DirectoryMember* const joined = self.get();
+  auto end = [self = std::move(self)](DirectoryMember* member) mutable {
+    {
+      std::lock_guard lock(member->directory_mutex_);
+      member->directory_ = nullptr;
+    }
+    // Destroy it on its own thread, where its timers are.
+    PostTo(member->io(), [self = std::move(self)] { self->Close(); });
+  };
+  return std::shared_ptr<DirectoryMember>(joined, std::move(end));
 }
 
 void DirectoryMember::Start() {
@@ -82,7 +101,15 @@ void DirectoryMember::Close() {
 
 // --- Our own registration ---
 
-void DirectoryMember::Change(const AttributeChanges& changes, Completion<absl::Status> completion) {
+void DirectoryMember::Change(AttributeChanges changes, Completion<absl::Status> completion) {
+  PostTo(io(), [self = shared_from_this(), changes = std::move(changes),
+                completion = std::move(completion)]() mutable {
+    self->BeginChange(changes, std::move(completion));
+  });
+}
+
+void DirectoryMember::BeginChange(const AttributeChanges& changes,
+                                  Completion<absl::Status> completion) {
   if (options_.client) {
     return completion.Complete(&io(), absl::FailedPreconditionError("a client is not a member"));
   }
@@ -101,11 +128,13 @@ void DirectoryMember::Change(const AttributeChanges& changes, Completion<absl::S
 }
 
 void DirectoryMember::Leave(Completion<absl::Status> completion) {
-  leaving_.push_back(std::move(completion));
-  left_ = true;
-  retry_.Clear();
-  Finish(version_, Left());
-  Sync();
+  PostTo(io(), [this, self = shared_from_this(), completion = std::move(completion)]() mutable {
+    leaving_.push_back(std::move(completion));
+    left_ = true;
+    retry_.Clear();
+    Finish(version_, Left());
+    Sync();
+  });
 }
 
 void DirectoryMember::Sync() {
@@ -279,7 +308,15 @@ void DirectoryMember::Publish(bool changed) {
 
 // --- Declaring an incarnation down ---
 
-void DirectoryMember::DeclareDown(const Tombstone& tombstone, Completion<absl::Status> completion) {
+void DirectoryMember::DeclareDown(Tombstone tombstone, Completion<absl::Status> completion) {
+  PostTo(io(), [self = shared_from_this(), tombstone = std::move(tombstone),
+                completion = std::move(completion)]() mutable {
+    self->BeginDeclareDown(tombstone, std::move(completion));
+  });
+}
+
+void DirectoryMember::BeginDeclareDown(const Tombstone& tombstone,
+                                       Completion<absl::Status> completion) {
   const std::string& name = tombstone.first;
   const uint64_t incarnation = tombstone.second;
   const auto refuse = [&](absl::Status why) { completion.Complete(&io(), std::move(why)); };
@@ -324,7 +361,7 @@ void DirectoryMember::OnDeclared(uint64_t number, const Tombstone& tombstone,
     options_.log->Log(LogLevel::kWarning,
                       absl::StrCat("membership: this node declared a member down: ",
                                    tombstone.first, ", incarnation ", tombstone.second));
-    const TimePoint until = options_.clock->Now() + options_.forget;
+    const TimePoint until = options_.clock->Now() + options_.table.forget;
     held_up_.emplace(until, *std::move(put_up));
     take_down_.Set(held_up_.begin()->first);
   }

@@ -1,10 +1,14 @@
-// DirectoryMember: the implementation of a DirectoryMembership: our own registration, which is made
-// again whenever it is lost, and a watch of all members' registrations.
+// DirectoryMember: the members as the directory lists them. Each holds the name sys/member/<its URL as
+// a segment>, with its attributes. This class holds our own name, registers it again whenever it is
+// lost, and watches those of all members.
 //
 //   joining --registered--> joined --lease lost, or released--> joining, or left
 //
 // One attempt runs at a time: to register, or to publish changed attributes. The next one covers
 // all changes made in the meantime.
+//
+// Members that are missing after an outage of the directory are suspect, until they register again or
+// are down. DeclareDown holds the shared name sys/member/<member>/down/<incarnation> for `forget`.
 //
 // Belongs to the membership's thread, unless a function says otherwise.
 #ifndef GRID_GRID_MEMBERSHIP_INTERNAL_DIRECTORY_MEMBER_H_
@@ -16,17 +20,21 @@
 #include <mutex>
 #include <optional>
 #include <random>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "grid/base/clock.h"
+#include "grid/base/log.h"
 #include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
+#include "grid/directory/call_policy.h"
+#include "grid/directory/directory.h"
 #include "grid/directory/internal/name_holder.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/retry_timer.h"
-#include "grid/membership/directory_membership.h"
 #include "grid/membership/internal/member_table.h"
 #include "grid/membership/internal/published_view.h"
 #include "grid/membership/internal/tombstones.h"
@@ -36,28 +44,43 @@ namespace grid::internal {
 // An optional attribute of a member's registration: its incarnation in gossip, which views show.
 inline constexpr char kGossipIncarnation[] = "grid-incarnation";
 
+struct DirectoryMemberOptions {
+  asio::io_context* io = nullptr;  // the membership's thread
+  std::string member = {};         // our name, as the Directory has it
+  bool client = false;             // a client only watches
+  Attributes attributes = {};      // they have been checked; Member::kUrl is added
+  MemberTableOptions table = {};
+  size_t max_tombstones = 1'000;           // further ones are refused or ignored
+  std::shared_ptr<Clock> clock = nullptr;  // null: the real one
+  std::shared_ptr<LogSink> log = nullptr;  // null: DefaultLog
+  uint64_t seed = 0;                       // of pauses; 0: random
+};
+
 class DirectoryMember final : public std::enable_shared_from_this<DirectoryMember> {
  public:
-  // `options` have been checked, with nothing null; `name` is what we register.
-  DirectoryMember(Directory& directory, DirectoryMembershipOptions options, Name name);
-
-  void Start();
-  void Change(const AttributeChanges& changes, Completion<absl::Status> completion);
-  void Leave(Completion<absl::Status> completion);
-  void DeclareDown(const Tombstone& tombstone, Completion<absl::Status> completion);
-  // The Membership was destroyed. Runs after all that it had posted before.
-  void Close();
-
   // --- Any thread ---
 
-  asio::io_context& io() { return *options_.io; }
-  PublishedView& board() { return *board_; }
+  // Joins at once. Destroying the last copy of the result releases our name, and ends all use of
+  // `directory`. kInvalidArgument: the member's name is too long.
+  static absl::StatusOr<std::shared_ptr<DirectoryMember>> Join(Directory& directory,
+                                                               DirectoryMemberOptions options);
+  // As in Membership.
+  void Change(AttributeChanges changes, Completion<absl::Status> completion);
+  void Leave(Completion<absl::Status> completion);
+  void DeclareDown(Tombstone tombstone, Completion<absl::Status> completion);
   MembershipStats Stats() const;
-  // The directory is not used afterwards.
-  void LetGoOfDirectory();
+  PublishedView& board() { return *board_; }
 
  private:
-  // Calls `function(Directory&)`, unless LetGoOfDirectory was called.
+  DirectoryMember(Directory& directory, DirectoryMemberOptions options, Name name);
+
+  asio::io_context& io() { return *options_.io; }
+  void Start();
+  void BeginChange(const AttributeChanges& changes, Completion<absl::Status> completion);
+  void BeginDeclareDown(const Tombstone& tombstone, Completion<absl::Status> completion);
+  void Close();
+
+  // Calls `function(Directory&)`, unless the result of Join has been destroyed.
   template <typename Function>
   void WithDirectory(Function function) {
     std::lock_guard lock(directory_mutex_);
@@ -99,7 +122,7 @@ class DirectoryMember final : public std::enable_shared_from_this<DirectoryMembe
   // Sets the timer and the statistics from the table; publishes a view if it has `changed`.
   void Publish(bool changed);
 
-  const DirectoryMembershipOptions options_;
+  const DirectoryMemberOptions options_;
   const Name name_;
   const std::shared_ptr<PublishedView> board_;
   std::mutex directory_mutex_;

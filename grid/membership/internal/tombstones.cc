@@ -3,7 +3,6 @@
 #include <string_view>
 
 #include "absl/strings/str_cat.h"
-#include "grid/membership/directory_membership.h"
 #include "grid/membership/member.h"
 
 namespace grid::internal {

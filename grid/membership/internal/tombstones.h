@@ -22,6 +22,9 @@
 
 namespace grid::internal {
 
+// The path below which members register.
+inline constexpr char kMemberPath[] = "sys/member";
+
 // A member's name, and the incarnation that is down.
 using Tombstone = std::pair<std::string, uint64_t>;
 

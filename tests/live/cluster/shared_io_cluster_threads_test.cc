@@ -16,8 +16,8 @@
 #include "grid/actor/kind_starter.h"
 #include "grid/actor/patrol.h"
 #include "grid/actor/producer.h"
-#include "grid/membership/directory_membership.h"
 #include "tests/directory/hosted_by_hand.h"
+#include "tests/directory/registered_members.h"
 #include "tests/live/embedding_kit.h"
 #include "tests/live/own_address.h"
 #include "tests/live/shared_io_kit.h"
@@ -83,11 +83,12 @@ struct SharedIoMember {
         *ActorSystem::Make(*manager, *names.directory, {.io = &io, .threads = threads, .log = log});
     kinds = std::make_unique<KindHost>(Kinds(), *system, KindHostOptions{.io = &io, .log = log});
     EXPECT_TRUE(kinds->Serve(*manager).ok());
-    members = *MakeDirectoryMembership(*names.directory,
-                                       {.io = &io,
-                                        .member = manager->local(),
-                                        .attributes = {{Member::kKinds, kinds->kinds().Paths()}},
-                                        .log = log});
+    members = std::make_unique<RegisteredMembers>(
+        *names.directory,
+        internal::DirectoryMemberOptions{.io = &io,
+                                         .member = manager->local(),
+                                         .attributes = {{Member::kKinds, kinds->kinds().Paths()}},
+                                         .log = log});
     starter = std::make_unique<KindStarter>(*names.directory, *members, *manager,
                                             KindStarterOptions{.io = &io, .host = kinds.get()});
     EXPECT_TRUE(manager->Start().ok());

@@ -1,5 +1,5 @@
 // Members that find each other by gossip, over real managers: what holds for every Membership (see
-// directory_membership_test.cc), and what is their own.
+// directory_member_test.cc), and what is their own.
 #include "grid/membership/gossip_membership.h"
 
 #include <gtest/gtest.h>

@@ -18,12 +18,12 @@
 #include "grid/actor/kind_starter.h"
 #include "grid/actor/patrol.h"
 #include "grid/loop/loop_timer.h"
-#include "grid/membership/directory_membership.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/virtual_clock.h"
 #include "handlers/delivery.h"
 #include "tests/directory/local_directory.h"
 #include "tests/directory/parsed_name.h"
+#include "tests/directory/registered_members.h"
 
 namespace grid {
 
@@ -177,7 +177,7 @@ class KindWorld : public ::testing::Test {
 
   struct Process {
     std::unique_ptr<Directory> names;
-    std::unique_ptr<Membership> members;
+    std::unique_ptr<RegisteredMembers> members;
     std::unique_ptr<FakeActors> actors;
     std::unique_ptr<KindHost> kinds;
     std::shared_ptr<Caller> caller;
@@ -222,15 +222,14 @@ class KindWorld : public ::testing::Test {
     KindTable table;
     for (Kind& kind : kinds) EXPECT_TRUE(table.Add(std::move(kind)).ok());
     if (!client) attributes[Member::kKinds] = table.Paths();
-    auto members = MakeDirectoryMembership(*process->names, {.io = &io_,
-                                                             .member = name,
-                                                             .client = client,
-                                                             .attributes = std::move(attributes),
-                                                             .clock = clock_,
-                                                             .log = NullLog(),
-                                                             .seed = starts_});
-    EXPECT_TRUE(members.ok()) << members.status();
-    process->members = *std::move(members);
+    process->members = std::make_unique<RegisteredMembers>(
+        *process->names, internal::DirectoryMemberOptions{.io = &io_,
+                                                          .member = name,
+                                                          .client = client,
+                                                          .attributes = std::move(attributes),
+                                                          .clock = clock_,
+                                                          .log = NullLog(),
+                                                          .seed = starts_});
     process->actors = std::make_unique<FakeActors>(io_, clock_, *process->names, name);
     process->kinds = std::make_unique<KindHost>(
         std::move(table), *process->actors,

@@ -12,6 +12,7 @@
 #include "grid/actor/placement.h"
 #include "grid/base/clock.h"
 #include "grid/directory/name.h"
+#include "grid/membership/internal/published_view.h"
 #include "grid/membership/membership.h"
 
 namespace grid::internal {
@@ -32,7 +33,7 @@ absl::StatusOr<KindTable> ExtendedKinds(KindTable hosted, const KindTable& added
 class KindHosts {
  public:
   // `registered` and `own` are those of KindStarterOptions, and may be null.
-  KindHosts(const Membership& members, const Membership* registered, const KindHost* own)
+  KindHosts(const Membership& members, const PublishedView* registered, const KindHost* own)
       : members_(members), registered_(registered), own_(own) {}
 
   // Records which kinds have lost their last host.
@@ -55,7 +56,7 @@ class KindHosts {
   std::optional<TimePoint> HostsLeft(const Name& name) const;
 
   const Membership& members_;
-  const Membership* const registered_;
+  const PublishedView* const registered_;
   const KindHost* const own_;
   // The kinds that calls start, each with the time at which its last host has left.
   std::map<std::string, std::optional<TimePoint>, std::less<>> hosts_left_;

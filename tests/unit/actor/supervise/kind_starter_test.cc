@@ -58,7 +58,7 @@ TEST_F(KindStarterTest, CalleeIsNotJudgedBeforeTheMembersAreKnown) {
   // Like the first view of gossip without seeds.
   FixedMembers empty(io_, "client", {});
   const KindStarter merging(*client.names, empty, client.caller,
-                            {.io = &io_, .clock = clock_, .registered = client.members.get()});
+                            {.io = &io_, .clock = clock_, .registered = &client.members->board()});
   EXPECT_TRUE(members_unknown(*client.starter));
   EXPECT_TRUE(members_unknown(merging));
 

@@ -1,4 +1,4 @@
-#include "grid/membership/directory_membership.h"
+#include "grid/membership/internal/directory_member.h"
 
 #include <gtest/gtest.h>
 
@@ -7,6 +7,7 @@
 #include "grid/testing/probe.h"
 #include "grid/testing/virtual_clock.h"
 #include "tests/directory/local_directory.h"
+#include "tests/directory/registered_members.h"
 
 namespace grid {
 namespace {
@@ -17,14 +18,14 @@ using std::chrono::seconds;
 constexpr seconds kLease{15};
 
 // Processes that share one local directory. Time passes inside Run only.
-class DirectoryMembershipTest : public ::testing::Test {
+class DirectoryMemberTest : public ::testing::Test {
  protected:
   struct Process {
     std::unique_ptr<Directory> names;
     std::unique_ptr<Membership> members;
   };
 
-  ~DirectoryMembershipTest() override { testing::Drain(io_); }
+  ~DirectoryMemberTest() override { testing::Drain(io_); }
 
   Process Start(const std::string& name, bool client = false) {
     table_.SetReachable(name, true);
@@ -40,16 +41,15 @@ class DirectoryMembershipTest : public ::testing::Test {
     auto names = table_.Join(options);
     EXPECT_TRUE(names.ok()) << names.status();
     process.names = *std::move(names);
-    auto members = MakeDirectoryMembership(*process.names, {.io = &io_,
-                                                            .member = name,
-                                                            .client = client,
-                                                            .attributes = {{"zone", "east"}},
-                                                            .max_tombstones = max_tombstones_,
-                                                            .clock = clock_,
-                                                            .log = NullLog(),
-                                                            .seed = starts_});
-    EXPECT_TRUE(members.ok()) << members.status();
-    process.members = *std::move(members);
+    process.members = std::make_unique<RegisteredMembers>(
+        *process.names, internal::DirectoryMemberOptions{.io = &io_,
+                                                         .member = name,
+                                                         .client = client,
+                                                         .attributes = {{"zone", "east"}},
+                                                         .max_tombstones = max_tombstones_,
+                                                         .clock = clock_,
+                                                         .log = NullLog(),
+                                                         .seed = starts_});
     return process;
   }
   // Without a word: nothing reaches the directory any more.
@@ -93,7 +93,7 @@ class DirectoryMembershipTest : public ::testing::Test {
 };
 
 // The "peer" of other systems: made by membership itself.
-TEST_F(DirectoryMembershipTest, Peer_IsRegisteredByMembershipItself) {
+TEST_F(DirectoryMemberTest, Peer_IsRegisteredByMembershipItself) {
   Process a = Start("http://a:1");
   Run(seconds(1));
   testing::Probe<absl::StatusOr<Resolution>> found("Resolve");
@@ -107,7 +107,7 @@ TEST_F(DirectoryMembershipTest, Peer_IsRegisteredByMembershipItself) {
   EXPECT_EQ(entry.attributes, (Attributes{{"url", "http://a:1"}, {"zone", "east"}}));
 }
 
-TEST_F(DirectoryMembershipTest, EachSeesWhoJoinsAndLeaves) {
+TEST_F(DirectoryMemberTest, EachSeesWhoJoinsAndLeaves) {
   Process a = Start("http://a");
   EXPECT_EQ(a.members->View()->number, 0u);
   Run(seconds(1));
@@ -133,7 +133,7 @@ TEST_F(DirectoryMembershipTest, EachSeesWhoJoinsAndLeaves) {
   EXPECT_EQ(Text(a), "http://a up") << "tombstones are finite";
 }
 
-TEST_F(DirectoryMembershipTest, LeaveIsAnswered_EvenIfTheMembershipEndsMeanwhile) {
+TEST_F(DirectoryMemberTest, LeaveIsAnswered_EvenIfTheMembershipEndsMeanwhile) {
   Process a = Start("http://a");
   Run(seconds(1));
   testing::Probe<absl::Status> left("Leave");
@@ -143,7 +143,7 @@ TEST_F(DirectoryMembershipTest, LeaveIsAnswered_EvenIfTheMembershipEndsMeanwhile
   EXPECT_TRUE(left.done());
 }
 
-TEST_F(DirectoryMembershipTest, TheDeadAreDownWithTheirLease) {
+TEST_F(DirectoryMemberTest, TheDeadAreDownWithTheirLease) {
   Process a = Start("http://a"), b = Start("http://b");
   Run(seconds(1));
   Kill("http://b", b);
@@ -159,7 +159,7 @@ TEST_F(DirectoryMembershipTest, TheDeadAreDownWithTheirLease) {
   EXPECT_GT(a.members->View()->Find("http://b")->incarnation, dead);
 }
 
-TEST_F(DirectoryMembershipTest, ARestartWithinASecondIsANewIncarnation) {
+TEST_F(DirectoryMemberTest, ARestartWithinASecondIsANewIncarnation) {
   Process a = Start("http://a"), b = Start("http://b");
   Run(seconds(1));
   const uint64_t before = a.members->View()->Find("http://b")->incarnation;
@@ -170,7 +170,7 @@ TEST_F(DirectoryMembershipTest, ARestartWithinASecondIsANewIncarnation) {
   EXPECT_GT(a.members->View()->Find("http://b")->incarnation, before);
 }
 
-TEST_F(DirectoryMembershipTest, ALostLeaseIsJoinedAgain_WithTheSameAttributes) {
+TEST_F(DirectoryMemberTest, ALostLeaseIsJoinedAgain_WithTheSameAttributes) {
   Process a = Start("http://a"), b = Start("http://b");
   Run(seconds(1));
   EXPECT_TRUE(Change(b, {{"load", "3"}, {"zone", std::nullopt}}).ok());
@@ -187,7 +187,7 @@ TEST_F(DirectoryMembershipTest, ALostLeaseIsJoinedAgain_WithTheSameAttributes) {
   EXPECT_EQ(b.members->Stats().joined, 1u);
 }
 
-TEST_F(DirectoryMembershipTest, ChangesAreSeenByOthers_TheLastOneWins) {
+TEST_F(DirectoryMemberTest, ChangesAreSeenByOthers_TheLastOneWins) {
   Process a = Start("http://a"), b = Start("http://b");
   Run(seconds(1));
   testing::Probe<absl::Status> first("first"), second("second"), third("third");
@@ -208,7 +208,7 @@ TEST_F(DirectoryMembershipTest, ChangesAreSeenByOthers_TheLastOneWins) {
 }
 
 // The error of an attempt is not the end of what was to be told.
-TEST_F(DirectoryMembershipTest, AChangeThatCouldNotBeToldIsToldLater) {
+TEST_F(DirectoryMemberTest, AChangeThatCouldNotBeToldIsToldLater) {
   Process a = Start("http://a"), b = Start("http://b");
   Run(seconds(1));
   table_.SetReachable("http://b", false);
@@ -219,7 +219,7 @@ TEST_F(DirectoryMembershipTest, AChangeThatCouldNotBeToldIsToldLater) {
 }
 
 // Of two processes under one name the newer one is the member.
-TEST_F(DirectoryMembershipTest, TwoOfOneName_TheNewerOneIsTheMember) {
+TEST_F(DirectoryMemberTest, TwoOfOneName_TheNewerOneIsTheMember) {
   Process a = Start("http://a");
   Process old = Start("http://b");
   Run(seconds(1));
@@ -230,7 +230,7 @@ TEST_F(DirectoryMembershipTest, TwoOfOneName_TheNewerOneIsTheMember) {
   EXPECT_GT(old.members->Stats().lost, 0u);
 }
 
-TEST_F(DirectoryMembershipTest, Client_SeesMembersAndIsNone) {
+TEST_F(DirectoryMemberTest, Client_SeesMembersAndIsNone) {
   Process a = Start("http://a");
   Process client = Start("me", true);
   Run(seconds(1));
@@ -244,7 +244,7 @@ TEST_F(DirectoryMembershipTest, Client_SeesMembersAndIsNone) {
 }
 
 // Rule 5: what a directory does not name, once it is back, is suspect and not down.
-TEST_F(DirectoryMembershipTest, WhoIsMissingOnceTheDirectoryIsBackIsSuspect) {
+TEST_F(DirectoryMemberTest, WhoIsMissingOnceTheDirectoryIsBackIsSuspect) {
   Process a = Start("http://a"), b = Start("http://b");
   Run(seconds(1));
   table_.SetReachable("http://a", false);
@@ -261,7 +261,7 @@ TEST_F(DirectoryMembershipTest, WhoIsMissingOnceTheDirectoryIsBackIsSuspect) {
 
 // --- Declared down ---
 
-TEST_F(DirectoryMembershipTest, BlockList_AnIncarnationIsDeclaredDown_ANewOneIsWelcome) {
+TEST_F(DirectoryMemberTest, BlockList_AnIncarnationIsDeclaredDown_ANewOneIsWelcome) {
   Process a = Start("http://a"), b = Start("http://b"), c = Start("http://c");
   Run(seconds(1));
   const uint64_t blocked = a.members->View()->Find("http://b")->incarnation;
@@ -301,7 +301,7 @@ TEST_F(DirectoryMembershipTest, BlockList_AnIncarnationIsDeclaredDown_ANewOneIsW
   Run(seconds(1));
 }
 
-TEST_F(DirectoryMembershipTest, TombstonesAreFinite) {
+TEST_F(DirectoryMemberTest, TombstonesAreFinite) {
   Process a = Start("http://a"), b = Start("http://b");
   Run(seconds(1));
   ASSERT_TRUE(DeclareDown(a, "http://b", a.members->View()->Find("http://b")->incarnation).ok());
@@ -316,7 +316,7 @@ TEST_F(DirectoryMembershipTest, TombstonesAreFinite) {
 
 // Who can't be reached does not hear of it: its lease ends by itself, and until then it is down for
 // all others.
-TEST_F(DirectoryMembershipTest, DeclaredDown_WhoCannotHearOfIt_IsDownForTheOthersAtOnce) {
+TEST_F(DirectoryMemberTest, DeclaredDown_WhoCannotHearOfIt_IsDownForTheOthersAtOnce) {
   Process a = Start("http://a"), b = Start("http://b");
   Run(seconds(1));
   table_.SetReachable("http://b", false);
@@ -333,7 +333,7 @@ TEST_F(DirectoryMembershipTest, DeclaredDown_WhoCannotHearOfIt_IsDownForTheOther
   EXPECT_GT(a.members->View()->Find("http://b")->incarnation, blocked);
 }
 
-TEST_F(DirectoryMembershipTest, DeclareDown_OurselvesToo_ByTwoAtOnce) {
+TEST_F(DirectoryMemberTest, DeclareDown_OurselvesToo_ByTwoAtOnce) {
   Process a = Start("http://a"), b = Start("http://b");
   Run(seconds(1));
   const uint64_t blocked = a.members->View()->Find("http://a")->incarnation;
@@ -348,7 +348,7 @@ TEST_F(DirectoryMembershipTest, DeclareDown_OurselvesToo_ByTwoAtOnce) {
   EXPECT_GT(b.members->View()->Find("http://a")->incarnation, blocked);
 }
 
-TEST_F(DirectoryMembershipTest, DeclareDown_WhatIsRefused) {
+TEST_F(DirectoryMemberTest, DeclareDown_WhatIsRefused) {
   Process a = Start("http://a"), b = Start("http://b"), client = Start("me", true);
   Run(seconds(1));
   const uint64_t of_b = a.members->View()->Find("http://b")->incarnation;
@@ -368,7 +368,7 @@ TEST_F(DirectoryMembershipTest, DeclareDown_WhatIsRefused) {
   EXPECT_EQ(DeclareDown(a, "http://b", of_b).code(), absl::StatusCode::kCancelled);
 }
 
-TEST_F(DirectoryMembershipTest, MaxTombstones_IsALimitThatIsNamedAndCounted) {
+TEST_F(DirectoryMemberTest, MaxTombstones_IsALimitThatIsNamedAndCounted) {
   max_tombstones_ = 1;
   Process a = Start("http://a"), b = Start("http://b"), c = Start("http://c");
   Run(seconds(1));
@@ -389,7 +389,7 @@ TEST_F(DirectoryMembershipTest, MaxTombstones_IsALimitThatIsNamedAndCounted) {
 }
 
 // What is no tombstone, though it stands where they do.
-TEST_F(DirectoryMembershipTest, BadTombstonesAreIgnored) {
+TEST_F(DirectoryMemberTest, BadTombstonesAreIgnored) {
   Process a = Start("http://a"), b = Start("http://b");
   Run(seconds(1));
   const std::string own = std::to_string(a.members->View()->Find("http://a")->incarnation);
@@ -416,7 +416,7 @@ TEST_F(DirectoryMembershipTest, BadTombstonesAreIgnored) {
 }
 
 // Somebody who registers under another's name is not taken for it.
-TEST_F(DirectoryMembershipTest, EntriesOfOthersAreIgnored) {
+TEST_F(DirectoryMemberTest, EntriesOfOthersAreIgnored) {
   Process a = Start("http://a");
   Run(seconds(1));
   testing::Probe<absl::StatusOr<Registration>> held("Register");
@@ -426,21 +426,6 @@ TEST_F(DirectoryMembershipTest, EntriesOfOthersAreIgnored) {
   EXPECT_TRUE(held.value().ok());
   EXPECT_EQ(Text(a), "http://a up");
   EXPECT_EQ(a.members->Stats().ignored, 1u);
-}
-
-TEST_F(DirectoryMembershipTest, BadOptionsAreNamed) {
-  Process a = Start("http://a");
-  const auto refused = [&](DirectoryMembershipOptions options) {
-    return std::string(MakeDirectoryMembership(*a.names, std::move(options)).status().message());
-  };
-  EXPECT_NE(refused({.member = "a"}).find("::io"), std::string::npos);
-  EXPECT_NE(refused({.io = &io_}).find("::member"), std::string::npos);
-  EXPECT_NE(refused({.io = &io_, .member = "a", .suspect = milliseconds(0)}).find("::suspect"),
-            std::string::npos);
-  EXPECT_NE(refused({.io = &io_, .member = "a", .forget = std::chrono::hours(25)}).find("::forget"),
-            std::string::npos);
-  EXPECT_NE(refused({.io = &io_, .member = "a", .attributes = {{"", ""}}}).find("key is empty"),
-            std::string::npos);
 }
 
 }  // namespace
