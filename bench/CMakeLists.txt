@@ -62,9 +62,13 @@ grid_program(
   LINK bench_common
 )
 # What runs for each request is compiled by itself: in a large unit g++ stops inlining, even std::string.
-target_sources(bench_grid PRIVATE e2e/grid_actors.cc e2e/grid_echo_lane.cc e2e/grid_server.cc)
+target_sources(bench_grid PRIVATE e2e/grid_echo_lane.cc e2e/grid_server.cc)
 grid_precompile(bench_grid program)
 bench_smoke_test(bench_grid echo twoway oneway)
+grid_program(bench_grid_actors SOURCES e2e/grid_actors.cc LINK bench_common)
+target_sources(bench_grid_actors PRIVATE e2e/grid_echo_lane.cc)
+grid_precompile(bench_grid_actors program)
+bench_smoke_test(bench_grid_actors echo)
 # The programs of the overload benchmark are tried by tools_bench_smoke.
 grid_program(bench_grid_overload SOURCES e2e/grid_overload.cc LINK bench_common)
 grid_precompile(bench_grid_overload program)

@@ -19,6 +19,7 @@
 #include "grid/actor/internal/host/actor_host.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/internal/topic_filter.h"
+#include "grid/actor/kind_host.h"
 #include "grid/base/host_url.h"
 #include "grid/discovery/internal/seeds.h"
 #include "grid/loop/io_strand.h"
@@ -310,7 +311,7 @@ absl::Status Node::NoteFailedStart(absl::Status why) {
 
 bool Node::OnOwnThread() const {
   return IoStrand::Of(inside_->thread.io()).RunningHere() ||
-         (HasDirectory() && actors().host().RunsHere()) ||
+         (HasDirectory() && internal::SystemCore::Of(actors()).RunsHere()) ||
          internal::CoreAccess::Of(*manager_)->OnOwnThread();
 }
 

@@ -33,6 +33,7 @@
 #include "grid/actor/recipients.h"
 #include "grid/actor/subscriber.h"
 #include "grid/directory/directory.h"
+#include "grid/directory/directory_options.h"
 #include "grid/manager.h"
 #include "grid/membership/gossip_membership.h"
 #include "grid/membership/member_group.h"

@@ -73,7 +73,7 @@ struct NodeOptions {
 
   // --- Actors ---
   std::string zone = {};   // members of one zone are near each other
-  int actor_threads = -1;  // -1: as many as the process may use cores
+  int actor_threads = -1;  // -1: one for each core; 0: actors share the node's control thread
   ActorLimits actor_limits = {};
   // Allows actors in processes of their own; `main` must begin with RunIsolatedActor
   // (actor/isolated_processes.h).

@@ -7,9 +7,8 @@
 
 #include "grid/actor/actor_stats.h"
 #include "grid/actor/isolated_processes.h"
-#include "grid/actor/kind_host.h"
 #include "grid/directory/directory.h"
-#include "grid/directory/registry.h"
+#include "grid/directory/directory_metrics.h"
 #include "grid/membership/membership.h"
 #include "grid/stats.h"
 

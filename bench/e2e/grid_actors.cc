@@ -1,19 +1,22 @@
-#include "bench/e2e/grid_actors.h"
-
-#include <boost/asio/use_future.hpp>
-#include <chrono>
-#include <future>
+// bench_grid_actors: a client Node calls an actor on a member, in two processes.
+#include <boost/asio/post.hpp>
+#include <latch>
+#include <memory>
+#include <set>
+#include <string>
 #include <utility>
 
-#include "grid/actor/kind_factory.h"
+#include "bench/common/insecure.h"
+#include "bench/common/program.h"
+#include "bench/common/stop.h"
+#include "bench/e2e/grid_lane.h"
+#include "bench/e2e/grid_place.h"
+#include "bench/e2e/io_threads.h"
 #include "grid/base/log.h"
+#include "grid/node.h"
 
 namespace grid::bench {
 namespace {
-
-constexpr std::chrono::seconds kReady{10};
-
-Name EchoName() { return *Name::Parse("bench/echo/1"); }
 
 class EchoActor final : public Actor {
  public:
@@ -23,47 +26,66 @@ class EchoActor final : public Actor {
   }
 };
 
+class ActorClient final : public Client {
+ public:
+  explicit ActorClient(const std::string& server)
+      : node_({.members = {server},
+               .client = true,
+               .manager = {.log = NullLog(), .io_contexts = {&threads_.at(0)}}}) {}
+
+  absl::Status Start(const Workload& workload) {
+    if (absl::Status started = node_.Start(); !started.ok()) return started;
+    const Recipients echo = node_.To("bench/echo/1");
+    lane_ = MakeEchoLane({.io = &threads_.at(0), .actor = echo}, workload);
+    return echo.CallBlocking(kActorEcho, "activate").status();
+  }
+
+  Tally Run(const Window& window) override {
+    std::latch done(1);
+    boost::asio::post(threads_.at(0),
+                      [&] { lane_->Start(window, [&done] { done.count_down(); }); });
+    done.wait();
+    return lane_->tally();
+  }
+
+ private:
+  IoThreads threads_{1};
+  std::unique_ptr<Lane> lane_;  // outlives the calls that the node cancels
+  Node node_;
+};
+
+class ActorBenchmark final : public System {
+ public:
+  std::string name() const override { return "grid actor"; }
+  std::set<Mode> modes() const override { return {Mode::kEcho}; }
+
+  absl::Status Serve(const Place& place) override {
+    BlockStop();
+    Node node({.local = ServerName(place.address),
+               .actor_threads = 1,
+               .manager = Insecure(ManagerOptions{.log = NullLog()})});
+    node.Host({.path = *Path::Parse("bench/echo"),
+               .factory = KindFactory([] { return std::make_unique<EchoActor>(); }),
+               .activation = Activation::OnCall(),
+               .options = {.mailbox = {.capacity = 100'000}}});
+    if (absl::Status started = node.Start(); !started.ok()) return started;
+    PrintReady(place.address);
+    WaitForStop();
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<std::unique_ptr<Client>> Connect(const Place& place,
+                                                  const Workload& workload) override {
+    auto client = std::make_unique<ActorClient>(ServerName(place.address));
+    if (absl::Status started = client->Start(workload); !started.ok()) return started;
+    return client;
+  }
+};
+
 }  // namespace
-
-absl::StatusOr<std::unique_ptr<ActorNode>> ActorNode::Make(Manager& manager,
-                                                           const std::string& server,
-                                                           boost::asio::io_context& io) {
-  DirectoryOptions options;
-  options.io = &io;
-  options.log = NullLog();
-  // Only the server holds names, so the directory waits for nobody else when it starts.
-  options.client = manager.local() != server;
-  auto names = MakeHostedDirectory(manager, {server}, std::move(options));
-  if (!names.ok()) return names.status();
-  std::unique_ptr<ActorNode> node(new ActorNode(*std::move(names), io));
-  auto system = ActorSystem::Make(manager, *node->names_.directory,
-                                  {.io = &io, .threads = 0, .log = NullLog()});
-  if (!system.ok()) return system.status();
-  node->system_ = *std::move(system);
-  return node;
-}
-
-absl::Status ActorNode::StartEcho() {
-  KindTable kinds;
-  absl::Status added =
-      kinds.Add({.path = *Path::Parse("bench/echo"),
-                 .factory = KindFactory([] { return std::make_unique<EchoActor>(); }),
-                 .activation = Activation::OnCall(),
-                 .options = {.mailbox = {.capacity = 100'000}}});
-  if (!added.ok()) return added;
-  host_ = std::make_unique<KindHost>(std::move(kinds), *system_,
-                                     KindHostOptions{.io = &io_, .log = NullLog()});
-  std::future<internal::StartAnswer> answer =
-      internal::Initiate<const boost::asio::use_future_t<>&, internal::StartAnswer>(
-          boost::asio::use_future, &KindHost::Start, host_.get(),
-          StartArguments{.name = EchoName()});
-  return internal::StatusOf(answer.get(), host_->self());
-}
-
-absl::StatusOr<Recipients> ActorNode::FindEcho() {
-  const absl::Status ready = names_.directory->WaitReady(kReady, boost::asio::use_future).get();
-  if (!ready.ok()) return ready;
-  return system_->To(Selector::Of({EchoName()}));
-}
-
 }  // namespace grid::bench
+
+int main(int argc, char** argv) {
+  grid::bench::ActorBenchmark benchmark;
+  return grid::bench::Main(benchmark, argc, argv);
+}

@@ -8,7 +8,6 @@
 #include "bench/common/insecure.h"
 #include "bench/common/program.h"
 #include "bench/common/stop.h"
-#include "bench/e2e/grid_actors.h"
 #include "bench/e2e/grid_client.h"
 #include "bench/e2e/grid_place.h"
 #include "bench/e2e/grid_server.h"
@@ -36,12 +35,11 @@ class GridSystem final : public System {
     const std::map<std::string, HandlerKind> kinds = {{"io", HandlerKind::kIo},
                                                       {"worker", HandlerKind::kWorker},
                                                       {"typed", HandlerKind::kTyped},
-                                                      {"actor", HandlerKind::kActor},
                                                       {"attached", HandlerKind::kAttached}};
     run.add_option(
            "--handler", handler_,
            "what serves: bytes on the I/O thread (io) or on a worker (worker); for requests "
-           "also a typed handler (typed), one with attachments (attached), or an actor (actor)")
+           "also a typed handler (typed), or one with attachments (attached)")
         ->transform(CLI::CheckedTransformer(kinds));
     run.add_option("--peers", peers_,
                    "servers to spread the load over, at ADDRESS and the ports that follow")
@@ -67,10 +65,7 @@ class GridSystem final : public System {
     Manager manager(Insecure(std::move(options)));
     absl::Status status = RegisterBenchHandlers(manager);
     status.Update(manager.AddPeer(ClientName(manager.local())));
-    const auto actors = ActorNode::Make(manager, manager.local(), threads.at(0));
-    status.Update(actors.status());
     status.Update(manager.Start());
-    if (status.ok()) status = (*actors)->StartEcho();
     if (!status.ok()) return status;
     if (const auto port = manager.Listen(place.address); !port.ok()) return port.status();
     PrintReady(place.address);

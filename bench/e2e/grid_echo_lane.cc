@@ -1,10 +1,10 @@
+#include <boost/asio/bind_executor.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "bench/e2e/batch_clock.h"
-#include "bench/e2e/grid_actors.h"
 #include "bench/e2e/grid_lane.h"
 
 namespace grid::bench {
@@ -79,7 +79,8 @@ class EchoLane final : public Lane {
     } else if (place_.handler == HandlerKind::kAttached) {
       kAttachedEcho.Call(place_.peer, block_, options_, Completion{&slot});
     } else if (place_.actor.has_value()) {
-      place_.actor->Call(kActorEcho, payload_, Completion{&slot});
+      place_.actor->Call(kActorEcho, payload_,
+                         boost::asio::bind_executor(*place_.io, Completion{&slot}));
     } else {
       place_.peer.StartRequest(EchoId(place_.handler), AsBytes(payload_), options_,
                                ReplyHandler(Completion{&slot}));

@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 
 #include "bench/common/load.h"
 #include "bench/e2e/grid_place.h"
@@ -13,6 +14,8 @@
 #include "grid/connection.h"
 
 namespace grid::bench {
+
+inline constexpr MessageType<std::string, std::string> kActorEcho{"bench.echo"};
 
 class Lane {
  public:
@@ -27,9 +30,9 @@ class Lane {
 
 struct LanePlace {
   boost::asio::io_context* io;  // the connection's
-  Connection peer;
-  HandlerKind handler;
-  std::optional<Recipients> actor = std::nullopt;  // of kActor
+  Connection peer = {};
+  HandlerKind handler = HandlerKind::kIo;
+  std::optional<Recipients> actor = std::nullopt;  // gets kActorEcho, in place of `peer`
 };
 
 // Requests; with their answers in any order.

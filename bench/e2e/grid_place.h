@@ -19,7 +19,6 @@ enum class HandlerKind : uint8_t {
   kIo,        // raw bytes, on the I/O thread
   kWorker,    // raw bytes, on the worker pool
   kTyped,     // a SingleHandler, on the I/O thread
-  kActor,     // an actor, found by its name, on the I/O thread
   kAttached,  // a SingleHandler that returns the attachment of its request, on the worker pool
 };
 

@@ -1,11 +1,10 @@
 // ExportMetrics: passes the statistics of actors, kinds and topics to a MetricsSink
 // (grid/metrics.h), like those of a Manager.
 //
-//   grid::ExportMetrics(actors.Stats(), exporter);
-//   grid::ExportMetrics(host.Stats(), exporter);
+//   grid::ExportMetrics(node.actors().Stats(), exporter);
 //
-// The families of an ActorSystem begin with "actor_", of a KindHost with "kind_", of a KindStarter
-// with "starter_", of a Patrol with "patrol_", of a Publisher with "publisher_", of a Producer with
+// The families of an ActorSystem begin with "actor_", of hosted kinds with "kind_", of a KindStarter
+// with "starter_", of a supervisor with "patrol_", of a Publisher with "publisher_", of a Producer with
 // "producer_", of a SequenceCheck with "sequence_". If a process has several of one class, its sink
 // adds a label to tell them apart. Pure functions, any thread.
 #ifndef GRID_GRID_ACTOR_ACTOR_METRICS_H_
@@ -13,7 +12,6 @@
 
 #include "absl/types/span.h"
 #include "grid/actor/actor_stats.h"
-#include "grid/actor/kind_host.h"
 #include "grid/actor/sequence_check.h"
 #include "grid/metrics.h"
 

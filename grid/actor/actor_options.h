@@ -74,7 +74,7 @@ struct ActorOptions {
   std::vector<std::string> trusted_callers = {};
   // The stop hook (Actor::BeforeStop) is cancelled when it has run this long; 1 ms to 49 days.
   std::chrono::milliseconds stop_timeout{10'000};
-  // For the library: the Kind::version with which a KindHost has started the actor.
+  // For the library: the Kind::version with which the actor was started.
   std::optional<uint64_t> kind_version = std::nullopt;
   // States that the stop hook writes only to a store that fences, such as a StateStore. A lost lease
   // still ends handlers and timers at once. The hook then runs, if OnStart has succeeded and no handler

@@ -90,6 +90,18 @@ struct ActorStats {
   uint64_t skipped_type = 0;      // publications that a subscriber of another type has skipped
 };
 
+// The starts and stops of the kinds that a member hosts.
+struct KindHostStats {
+  uint64_t started = 0, already_running = 0;
+  uint64_t refused = 0;  // starts refused by an admission filter
+  uint64_t no_kind = 0;  // starts without a Kind here for the name
+  uint64_t failed = 0;   // starts that failed otherwise, or were refused by Refuse or a limit
+  uint64_t stopped = 0;
+  uint64_t killed = 0;     // actors that had not stopped in time
+  uint64_t under_way = 0;  // gauge: starts and stops
+  uint64_t limit = 0;      // refused because of max_under_way
+};
+
 }  // namespace grid
 
 #endif  // GRID_GRID_ACTOR_ACTOR_STATS_H_

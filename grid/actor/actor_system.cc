@@ -5,27 +5,19 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/system/system_core.h"
-#include "grid/actor/kind_starter.h"
 
 namespace grid {
 
-absl::Status ActorSystemOptions::Check() const {
-  if (io == nullptr) return absl::InvalidArgumentError("ActorSystemOptions::io must be set");
-  if (threads < -1 || threads > 1024) {
+absl::StatusOr<std::unique_ptr<ActorSystem>> internal::SystemCore::MakeSystem(
+    Manager& manager, Directory& directory, ActorSystemOptions options) {
+  if (options.threads < -1 || options.threads > 1024) {
     return absl::InvalidArgumentError(
-        absl::StrCat("ActorSystemOptions::threads must be -1 to 1024, not ", threads));
+        absl::StrCat("NodeOptions::actor_threads must be -1 to 1024, not ", options.threads));
   }
-  if (drain < std::chrono::milliseconds(0) || drain > std::chrono::hours(24)) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("ActorSystemOptions::drain must be 0 to a day, not ", drain.count(), " ms"));
+  if (options.drain < std::chrono::milliseconds(0) || options.drain > std::chrono::hours(24)) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "NodeOptions::drain_timeout must be 0 to a day, not ", options.drain.count(), " ms"));
   }
-  return absl::OkStatus();
-}
-
-absl::StatusOr<std::unique_ptr<ActorSystem>> ActorSystem::Make(Manager& manager,
-                                                               Directory& directory,
-                                                               ActorSystemOptions options) {
-  if (absl::Status status = options.Check(); !status.ok()) return status;
   if (options.clock == nullptr) options.clock = RealClock();
   options.log = internal::GuardedLog(options.log);
   std::unique_ptr<ActorSystem> system(new ActorSystem(nullptr));
@@ -57,17 +49,9 @@ Publisher ActorSystem::Topic(std::string_view path) const {
       path, [this](Path parsed) { return To(Selector::Under(std::move(parsed)), Routing::All()); });
 }
 
-void ActorSystem::StartCalleesBy(const KindStarter& starter) {
-  core_->SetCalleeStarter(starter.callee_starter());
-  starter.ObserveMembers([weak = std::weak_ptr(core_->context())](const MembershipView& view) {
-    if (const auto context = weak.lock()) context->locations().SetMembers(view);
-  });
-}
-
 std::vector<Entry> ActorSystem::Residents() const { return core_->List(); }
 size_t ActorSystem::MarkDraining() { return core_->MarkAllDraining(); }
 ActorStats ActorSystem::Stats() const { return core_->Stats(); }
-internal::ActorHost& ActorSystem::host() const { return *core_; }
 
 void ActorSystem::BeginStart(const std::shared_ptr<internal::SystemCore>& core, const Name& name,
                              ActorFactory factory, const ActorOptions& options,

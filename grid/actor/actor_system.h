@@ -1,17 +1,14 @@
-// ActorSystem: hosts the actors of one process, and sends messages to actors in any process. A
-// Manager has at most one.
+// ActorSystem: hosts the actors of one Node, and sends messages to actors in any process.
 //
-//   absl::StatusOr<std::unique_ptr<ActorSystem>> system =
-//       ActorSystem::Make(manager, *directory, {.io = &io});           // before manager.Start()
-//   absl::StatusOr<ActorHandle> counter = co_await (*system)->Start(
+//   ActorSystem& system = node.actors();
+//   absl::StatusOr<ActorHandle> counter = co_await system.Start(
 //       *Name::Parse("shop/counter/1"), [] { return std::make_unique<Counter>(); });
-//   Recipients to = (*system)->To(Selector::Under(*Path::Parse("shop/counter")));
+//   Recipients to = system.To(Selector::Under(*Path::Parse("shop/counter")));
 //   absl::StatusOr<Answer<int64_t>> total = co_await to.Call(kAdd, add);
 //
 // Each actor and mailbox is registered in the directory while it lives. The system serves the
 // handlers through which other systems reach them (ids 231, 234 and 239). The system of a client
-// (ManagerOptions::client) hosts nothing, and only sends. Any thread. Stop or destroy it before the
-// directory and the manager.
+// (NodeOptions::client) hosts nothing, and only sends. Any thread.
 #ifndef GRID_GRID_ACTOR_ACTOR_SYSTEM_H_
 #define GRID_GRID_ACTOR_ACTOR_SYSTEM_H_
 
@@ -46,44 +43,12 @@
 
 namespace grid {
 
-class KindStarter;
-
 namespace internal {
-class ActorHost;
 class SystemCore;
 }  // namespace internal
 
-struct ActorSystemOptions {
-  // Runs timers, and callbacks of the directory, which may use the same io_context. Several threads
-  // may run it. It must run until Stop has completed, and exist until the system is gone and the
-  // manager, whose threads post to it, has stopped. Required.
-  boost::asio::io_context* io = nullptr;
-  // Threads that actors run on, 1 to 1024. 0: actors run on the threads of `io`. -1: one thread for
-  // each core.
-  int threads = -1;
-
-  ActorLimits limits = {};
-  // How long Stop lets actors process the messages in their mailboxes before it kills them.
-  std::chrono::milliseconds drain{30'000};
-
-  // Null: the manager's real clock, DefaultLog. The clock must be the manager's.
-  std::shared_ptr<Clock> clock = nullptr;
-  std::shared_ptr<LogSink> log = nullptr;
-  uint64_t seed = 0;  // for routing, pauses and call ids; 0: random
-
-  // kInvalidArgument names the field and its range.
-  absl::Status Check() const;
-};
-
 class ActorSystem {
  public:
-  // Registers the system's handlers with `manager`, which must not have another system
-  // (kAlreadyExists). `directory` must belong to the same member. Both must outlive the system.
-  // kInvalidArgument names the invalid option.
-  static absl::StatusOr<std::unique_ptr<ActorSystem>> Make(Manager& manager, Directory& directory,
-                                                           ActorSystemOptions options);
-  // Kills all actors, as Stop does after `drain`. If the system has threads of its own, the
-  // destructor waits for the handlers that run, so it must not be called on one of these threads.
   ~ActorSystem();
   ActorSystem(const ActorSystem&) = delete;
   ActorSystem& operator=(const ActorSystem&) = delete;
@@ -135,11 +100,6 @@ class ActorSystem {
   // ActorLimits::max_locations publishers that have neither a handle nor work.
   Publisher Topic(std::string_view path) const;
 
-  // Enables activation on demand: a Call or Send to a single name that has no actor starts it
-  // through `starter`, if its Kind has Activation::OnCall. The system also learns which members
-  // have failed, and sends nothing to one that hangs. `starter` may be destroyed before the system.
-  void StartCalleesBy(const KindStarter& starter);
-
   // The actors and mailboxes of this process, sorted by name, then epoch.
   std::vector<Entry> Residents() const;
 
@@ -153,8 +113,8 @@ class ActorSystem {
   //   2. Actors are marked kDraining, so that Recipients skip them, and finish their mailboxes
   //      (StopMode::kAfterQueue); new messages get "closed, not executed". A Mailbox closes at
   //      once. An actor with a stop hook first waits for a permit (ActorLimits::max_stop_hooks), and
-  //      the rest of its mailbox is refused after 90 % of `drain`.
-  //   3. After `drain`, actors that have not finished are killed.
+  //      the rest of its mailbox is refused after 90 % of NodeOptions::drain_timeout.
+  //   3. After that timeout, actors that have not finished are killed.
   //   4. Names are released, and operations in flight end with kCancelled.
   // Completes once all actors have ended, with OK or with kDeadlineExceeded, which names the killed
   // actors. Idempotent. An actor's handler can't wait for Stop: co_await gives it
@@ -164,17 +124,15 @@ class ActorSystem {
     return internal::Initiate<Token, absl::Status>(token, &ActorSystem::BeginStop, core_);
   }
 
-  // Does the work of the destructor in advance, for a program that has to destroy the system on a
-  // thread of `io`. Do not call Kill itself on such a thread, because the coroutines of actors may
-  // need that thread to end. Idempotent.
+  // Kills all actors, and waits for their handlers. Do not call it on one of the node's own threads.
+  // Idempotent.
   void Kill();
 
   ActorStats Stats() const;
 
-  // For KindHost and the like; lives as long as the system.
-  internal::ActorHost& host() const;
-
  private:
+  friend class internal::SystemCore;
+
   explicit ActorSystem(std::shared_ptr<internal::SystemCore> core) : core_(std::move(core)) {}
 
   static void BeginStart(const std::shared_ptr<internal::SystemCore>& core, const Name& name,

@@ -1,7 +1,7 @@
 // ExportMetrics: passes the statistics of actors in processes of their own to a MetricsSink
 // (grid/metrics.h), like those of a Manager.
 //
-//   grid::ExportMetrics(processes.Stats(), exporter);
+//   grid::ExportMetrics(*node.Stats().isolated, exporter);
 //
 // The families begin with "isolated_". Pure functions, any thread.
 #ifndef GRID_GRID_ACTOR_ISOLATED_METRICS_H_

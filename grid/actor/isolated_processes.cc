@@ -15,8 +15,7 @@
 #include "grid/loop/io_strand.h"
 #include "handlers/delivery.h"
 
-namespace grid {
-namespace internal {
+namespace grid::internal {
 namespace {
 
 using BeginFunction = absl::AnyInvocable<void(IsolatedProcess&, Completion<absl::Status>)>;
@@ -197,10 +196,8 @@ class IsolatedActor final : public Actor {
   uint64_t last_id_ = 0;
 };
 
-}  // namespace internal
-
 IsolatedProcesses::IsolatedProcesses(IsolatedProcessesOptions options)
-    : runner_(std::make_shared<internal::ProcessRunner>(std::move(options))) {}
+    : runner_(std::make_shared<ProcessRunner>(std::move(options))) {}
 
 IsolatedProcesses::~IsolatedProcesses() {
   IoStrand::Of(runner_->io()).RunNow([this] { runner_->Close(); });
@@ -209,7 +206,7 @@ IsolatedProcesses::~IsolatedProcesses() {
 std::function<ActorFactory(const StartArguments&)> IsolatedProcesses::isolate() {
   return [runner = runner_](const StartArguments& arguments) -> ActorFactory {
     return [runner, arguments]() -> absl::StatusOr<std::unique_ptr<Actor>> {
-      return std::unique_ptr<Actor>(std::make_unique<internal::IsolatedActor>(runner, arguments));
+      return std::unique_ptr<Actor>(std::make_unique<IsolatedActor>(runner, arguments));
     };
   };
 }
@@ -220,4 +217,4 @@ IsolatedProcessesStats IsolatedProcesses::Stats() const {
   return stats;
 }
 
-}  // namespace grid
+}  // namespace grid::internal

@@ -1,4 +1,4 @@
-// IsolatedProcesses: runs actors in processes of their own, for Kinds that are placed isolated(...)
+// Isolated actors run in processes of their own. That is for Kinds that are placed isolated(...)
 // and for starts that ask for it. For each such actor the host program runs itself once more,
 // through a hook at the top of its main:
 //
@@ -6,8 +6,8 @@
 //     grid::KindTable kinds = MakeKinds();
 //     if (auto code = grid::RunIsolatedActor(argc, argv, kinds)) return *code;
 //     ...
-//     IsolatedProcesses processes({.io = &io});
-//     KindHost host(std::move(kinds), actors, {.io = &io, .isolate = processes.isolate()});
+//     grid::Node node({.local = ..., .isolated_actors = true});
+//     for (const auto& [path, kind] : kinds.kinds()) node.Host(kind);
 //
 // The name, the mailbox and the lease stay in the host process. A proxy actor there forwards
 // messages, as many at a time as the Kind's concurrency allows, and returns the responses. An
@@ -22,57 +22,20 @@
 // In the process, the actor's lease ends when the host's does, by the same clock. RunIsolatedActor
 // says when the actor's context has a system. When the
 // actor is stopped, its name is released once the process has ended. That happens after OnStop, or
-// when the process is killed because the time `stop` has passed. StopMode::kKill and a lost lease
+// when the process is killed after 5 s plus its stop hook's timeout. StopMode::kKill and a lost lease
 // kill the process at once, without OnStop, except as ActorOptions::fenced_stop_hook says. The process
 // leaves SIGINT and SIGTERM to its host.
-//
-// POSIX. Any thread, but the destructor must run on a thread that runs `io`, or while none does. It
-// kills the processes that are left, and waits for them.
 #ifndef GRID_GRID_ACTOR_ISOLATED_PROCESSES_H_
 #define GRID_GRID_ACTOR_ISOLATED_PROCESSES_H_
 
-#include <boost/asio/io_context.hpp>
-#include <chrono>
-#include <cstddef>
 #include <cstdint>
-#include <functional>
-#include <map>
-#include <memory>
 #include <optional>
-#include <string>
 
 #include "grid/actor/isolated_client.h"
 #include "grid/actor/kind.h"
-#include "grid/base/log.h"
 #include "grid/directory/name.h"
 
 namespace grid {
-
-namespace internal {
-class ProcessRunner;
-}
-
-struct IsolatedProcessesOptions {
-  // Starts the processes and reads from them. It must outlive the IsolatedProcesses and its actors.
-  // Each thread that runs it must keep doing so while processes exist, because the kernel ends a
-  // process when the thread that started it ends. Required.
-  boost::asio::io_context* io = nullptr;
-  // The program to run, which needs the hook and the same kinds.
-  std::string program = "/proc/self/exe";
-  // Time from the start of the process until its actor has started. After that the process is
-  // killed, and the start fails with kDeadlineExceeded.
-  std::chrono::milliseconds start{10'000};
-  // Time for OnStop and the end of the actor's system, before the process is killed.
-  // An actor with a stop hook gets its ActorOptions::stop_timeout in addition.
-  std::chrono::milliseconds stop{5'000};
-
-  size_t max_processes = 100;                  // beyond it starts fail, kResourceExhausted
-  size_t max_frame_bytes = size_t{128} << 20;  // of one message or response, with its header
-  size_t max_line_bytes = 4096;                // of standard error; longer lines are split
-  std::shared_ptr<LogSink> log = nullptr;      // null: DefaultLog
-  // For the library: how the process of a Node's actor connects to the host's cluster.
-  std::map<std::string, std::string> node_settings = {};
-};
 
 // Totals, except the fields marked as gauges.
 struct IsolatedProcessesStats {
@@ -87,23 +50,10 @@ struct IsolatedProcessesStats {
   uint64_t frame_limit = 0;    // messages refused because of max_frame_bytes
 };
 
-class IsolatedProcesses {
- public:
-  explicit IsolatedProcesses(IsolatedProcessesOptions options);
-  ~IsolatedProcesses();
-
-  // For KindHostOptions::isolate.
-  std::function<ActorFactory(const StartArguments& arguments)> isolate();
-  IsolatedProcessesStats Stats() const;
-
- private:
-  const std::shared_ptr<internal::ProcessRunner> runner_;
-};
-
 // Returns nullopt in the host program. In the process of an actor it runs the actor and ends the
 // process; if it returns a value, exit with that status. Call it before starting threads or opening
-// files. `client` says how the actor reaches other actors (isolated_client.h). Without it, the actor of
-// a Node gets its member's credentials at its first ActorContext::system, and becomes a client of the
+// files. `client` says how the actor reaches other actors (isolated_client.h). Without it, the actor
+// gets its member's credentials at its first ActorContext::system, and becomes a client of the
 // cluster. With it, even if it returns an empty client, the process gets no credentials.
 std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kinds,
                                     const IsolatedClientFunction& client = nullptr);

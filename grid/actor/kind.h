@@ -81,9 +81,8 @@ class Activation {
   // Each actor is started explicitly, with KindStarter::Start.
   static Activation Explicit() { return Activation(); }
   // Each actor is started by its first message: a Call or Send to its name while no actor holds
-  // that name. The sender's ActorSystem needs a KindStarter (ActorSystem::StartCalleesBy). The
-  // actor ends after `idle` without a message, unless Kind::options says otherwise, and the next
-  // message starts it again.
+  // that name. The actor ends after `idle` without a message, unless Kind::options says otherwise,
+  // and the next message starts it again.
   static Activation OnCall(std::chrono::milliseconds idle = std::chrono::minutes(15)) {
     Activation activation;
     activation.on_call_ = true;

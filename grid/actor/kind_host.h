@@ -1,10 +1,6 @@
 // KindHost: starts and stops the actors of the Kinds that this process hosts, for itself and for
 // other processes.
 //
-//   KindHost host(std::move(kinds), *system, {.io = &io});
-//   absl::Status status = host.Serve(manager);             // before manager.Start()
-//   members->Change({{Member::kKinds, host.kinds().Paths()}}, ...);
-//
 // A start finds the Kind by the name, asks its admission filter, and starts the actor in the
 // ActorSystem. Any thread; the ActorSystem must outlive the KindHost. Requests that arrive after
 // its destruction fail with kUnavailable, rejected.
@@ -22,6 +18,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "grid/actor/actor_stats.h"
 #include "grid/actor/internal/host/actor_host.h"
 #include "grid/actor/internal/supervise/start_protocol.h"
 #include "grid/actor/kind.h"
@@ -32,26 +29,12 @@
 
 namespace grid {
 
-class ActorSystem;
-
-// Totals, except the fields marked as gauges.
-struct KindHostStats {
-  uint64_t started = 0, already_running = 0;
-  uint64_t refused = 0;  // starts refused by an admission filter
-  uint64_t no_kind = 0;  // starts without a Kind here for the name
-  uint64_t failed = 0;   // starts that failed otherwise, or were refused by Refuse or a limit
-  uint64_t stopped = 0;
-  uint64_t killed = 0;     // actors that had not stopped in time
-  uint64_t under_way = 0;  // gauge: starts and stops
-  uint64_t limit = 0;      // refused because of max_under_way
-};
-
 struct KindHostOptions {
   // Runs timers. It must exist until the KindHost is gone and the manager has stopped. Required.
   boost::asio::io_context* io = nullptr;
   size_t max_under_way = 10'000;  // starts and stops; beyond it kResourceExhausted, rejected
 
-  // Makes the factories of actors in processes of their own (isolated_processes.h). Null: starts of
+  // Makes the factories of actors in processes of their own (IsolatedProcesses). Null: starts of
   // such actors are refused, kUnimplemented.
   std::function<ActorFactory(const StartArguments& arguments)> isolate = nullptr;
 
@@ -61,8 +44,6 @@ struct KindHostOptions {
 
 class KindHost {
  public:
-  KindHost(KindTable kinds, ActorSystem& actors, KindHostOptions options);
-  // For tests: with actors that belong to no ActorSystem.
   KindHost(KindTable kinds, internal::ActorHost& actors, KindHostOptions options);
   ~KindHost();
   KindHost(const KindHost&) = delete;

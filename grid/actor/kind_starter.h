@@ -1,5 +1,6 @@
 // KindStarter: starts actors somewhere in the cluster, by placement, and stops them.
 //
+//   KindStarter& starter = node.starter();
 //   absl::StatusOr<StartResult> cart = co_await starter.Start({.name = *name});
 //   if (cart.ok() && cart->already_running) ...            // at cart->member, with cart->epoch
 //   const StopRequest stop{.name = *name, .member = cart->member, .epoch = cart->epoch};
@@ -9,19 +10,15 @@
 // member if there is one. A refusal by an admission filter is final. A start that a message has
 // caused is also retried if the factory or OnStart fails, with three attempts in all.
 //
-// Any thread, but the destructor must run on a thread that runs `io`, or while none does.
-// Completions run on their associated executor, otherwise on the starter's thread (do not block
-// there). The Directory, the Membership and the Manager must outlive the starter. Its destructor
-// completes what is in flight with kCancelled.
+// Any thread. Completions run on their associated executor, otherwise on the node's control thread (do
+// not block there). The node's destructor completes the operations in flight with kCancelled.
 #ifndef GRID_GRID_ACTOR_KIND_STARTER_H_
 #define GRID_GRID_ACTOR_KIND_STARTER_H_
 
-#include <boost/asio/io_context.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -31,7 +28,6 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/actor/actor_options.h"
-#include "grid/actor/internal/send/callee_starter.h"
 #include "grid/actor/kind.h"
 #include "grid/base/clock.h"
 #include "grid/directory/call_policy.h"
@@ -44,19 +40,15 @@ namespace grid {
 
 namespace asio = boost::asio;
 
-class KindHost;
-class Manager;
-
 namespace internal {
 class IoGate;
-class MemberCaller;
-class PublishedView;
+struct StarterAccess;
 }  // namespace internal
 
 struct StartRequest {
   Name name;
-  // If unset, the placement is that of the Kind, whichever members host it. Spread is used if the
-  // hosts run a release that does not report it. An isolated placement gives the actor a process of
+  // If unset, the placement is that of the Kind, whichever members host it. An
+  // isolated placement gives the actor a process of
   // its own, which every actor of an isolated Kind also gets. A member that can't start processes
   // refuses (kUnimplemented, rejected). An actor that is already running is not affected.
   std::optional<Placement> placement = {};
@@ -102,26 +94,8 @@ struct KindStarterStats {
   uint64_t limit = 0;      // starts refused because of max_under_way
 };
 
-struct KindStarterOptions {
-  // Runs the starter. If several threads run the io_context, the starter uses one at a time. It
-  // must exist until the starter is destroyed and the manager has stopped. Required.
-  boost::asio::io_context* io = nullptr;
-  KindHost* host = nullptr;       // of this process, if it has one; must outlive the starter
-  size_t max_under_way = 10'000;  // starts; beyond it kResourceExhausted, not sent
-  std::shared_ptr<Clock> clock = nullptr;  // null: the real one
-  uint64_t seed = 0;                       // for choices and pauses; 0: random
-  // For the library: the directory's list of members, if the starter's Membership merges that into
-  // its views. It must outlive the starter.
-  const internal::PublishedView* registered = nullptr;
-};
-
 class KindStarter {
  public:
-  KindStarter(Directory& directory, Membership& members, Manager& manager,
-              KindStarterOptions options);
-  // For tests: `caller` reaches the members.
-  KindStarter(Directory& directory, Membership& members,
-              std::shared_ptr<internal::MemberCaller> caller, KindStarterOptions options);
   ~KindStarter();
   KindStarter(const KindStarter&) = delete;
   KindStarter& operator=(const KindStarter&) = delete;
@@ -156,12 +130,8 @@ class KindStarter {
 
   KindStarterStats Stats() const;
 
-  // For ActorSystem::StartCalleesBy. May outlive the starter, and then starts nothing.
-  internal::CalleeStarter callee_starter() const;
-  // For the same. Calls `observer` on the starter's thread with each new view of the members.
-  void ObserveMembers(std::function<void(const MembershipView&)> observer) const;
-
  private:
+  friend struct internal::StarterAccess;
   class Core;
   struct Starting;
   // What a deferred operation keeps, which may begin after the starter is destroyed.
@@ -170,6 +140,7 @@ class KindStarter {
     std::weak_ptr<Core> core;
   };
 
+  explicit KindStarter(std::shared_ptr<Core> core) : core_(std::move(core)) {}
   Access access() const;
   static void StartStart(const Access& starter, StartRequest request,
                          Completion<absl::StatusOr<StartResult>> completion);

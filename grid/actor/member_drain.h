@@ -2,10 +2,8 @@
 // placement leaves the member out, and Recipients skip its actors. These are the first steps of
 // stopping a member. Other members can request them, too:
 //
-//   MemberDrain drain(host, actors, *members);
-//   absl::Status status = drain.Serve(manager);      // before manager.Start()
-//   absl::Status told = co_await drain.Drain();      // our own
-//   auto marked = co_await DrainMember(manager.Connection("http://b:1"), timeout);   // another one
+//   auto own = co_await node.drain().Drain();
+//   auto other = co_await DrainMember(node.manager().Connection("http://b:1"), timeout);
 //
 // A member keeps draining until its process is restarted. Any thread.
 #ifndef GRID_GRID_ACTOR_MEMBER_DRAIN_H_
@@ -20,7 +18,6 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/actor/actor_system.h"
-#include "grid/actor/kind_host.h"
 #include "grid/connection.h"
 #include "grid/membership/membership.h"
 #include "handlers/completion.h"
@@ -28,18 +25,17 @@
 
 namespace grid {
 
+class KindHost;
+
+namespace internal {
+class NodeParts;
+}
+
 class MemberDrain {
  public:
-  // All three must outlive the MemberDrain. Requests that arrive after its destruction fail with
-  // kUnavailable, rejected.
-  MemberDrain(KindHost& kinds, ActorSystem& actors, Membership& members);
   ~MemberDrain();
   MemberDrain(const MemberDrain&) = delete;
   MemberDrain& operator=(const MemberDrain&) = delete;
-
-  // Registers handler 235, which serves other members and refuses clients with kPermissionDenied.
-  // Errors: those of Registrar::RegisterSingle.
-  absl::Status Serve(Registrar& registrar);
 
   // Completes with the number of actors that were marked, once other members can see that this one
   // is draining. Errors are those of Membership::Change. After an error this member still drains,
@@ -51,7 +47,15 @@ class MemberDrain {
   }
 
  private:
+  friend class internal::NodeParts;
   class Core;
+
+  // All three must outlive the MemberDrain. Requests that arrive after its destruction fail with
+  // kUnavailable, rejected.
+  MemberDrain(KindHost& kinds, ActorSystem& actors, Membership& members);
+  // Registers handler 235, which serves other members and refuses clients with kPermissionDenied.
+  // Errors: those of Registrar::RegisterSingle.
+  absl::Status Serve(Registrar& registrar);
   void StartDrain(Completion<absl::StatusOr<uint64_t>> completion);
 
   const std::shared_ptr<Core> core_;

@@ -41,6 +41,7 @@
 #include "grid/base/clock.h"
 #include "grid/base/creation_order.h"
 #include "grid/directory/directory_backend.h"
+#include "grid/directory/directory_metrics.h"
 #include "grid/directory/entry.h"
 #include "grid/directory/selector.h"
 #include "grid/directory/watch_view.h"
@@ -70,17 +71,6 @@ struct RegistryOptions {
   // No session expires before this. A member whose grant is lost still counts with the lease of an
   // earlier registry, which may be longer.
   TimePoint earlier_leases_end = TimePoint::min();
-};
-
-struct RegistryStats {
-  uint64_t entries = 0, sessions = 0, watches = 0;  // gauges
-  uint64_t registered = 0, claimed = 0, deregistered = 0;
-  uint64_t expired = 0;     // sessions whose lease ran out
-  uint64_t superseded = 0;  // sessions ended by a newer incarnation
-  uint64_t flushed = 0;     // registrations removed by Flush
-  uint64_t coalesced = 0;   // times that a reader was too slow
-  // Calls refused by a limit, or because the name has a holder.
-  uint64_t entry_limit = 0, session_limit = 0, watch_limit = 0, already_held = 0;
 };
 
 // Why a registry refuses calls at the moment.

@@ -16,6 +16,7 @@
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/version.h"
 #include "handlers/delivery.h"
+#include "handlers/internal/reserved_ids.h"
 
 namespace grid::internal {
 namespace {

@@ -11,12 +11,17 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/actor/internal/host/resident.h"
+#include "grid/actor/internal/isolated/process_runner.h"
+#include "grid/actor/internal/supervise/patrol.h"
 #include "grid/actor/internal/supervise/rebalancer.h"
 #include "grid/actor/internal/supervise/reviver.h"
+#include "grid/actor/internal/supervise/starter_access.h"
 #include "grid/actor/internal/system/system_core.h"
+#include "grid/actor/kind_host.h"
 #include "grid/base/error_kind.h"
 #include "grid/base/text.h"
 #include "grid/base/text_cursor.h"
+#include "grid/directory/hosted_directory.h"
 #include "grid/directory/internal/client/retry_loop.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/etcd/refused_writes.h"
@@ -24,10 +29,15 @@
 #include "grid/directory/internal/server/registry_host.h"
 #include "grid/loop/io_gate.h"
 #include "grid/loop/io_strand.h"
+#include "grid/loop/loop_timer.h"
 #include "grid/membership/internal/published_view.h"
 #include "grid/node/cluster_discovery.h"
 #include "grid/node/cluster_service.h"
 #include "grid/node/compared_settings.h"
+#include "grid/node/directory_choice.h"
+#include "grid/node/held_names.h"
+#include "grid/node/load_report.h"
+#include "grid/node/member_report.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
 
@@ -129,8 +139,8 @@ NodeParts::~NodeParts() {
   members_.reset();
   held_.clear();
   markers_.clear();
-  names_.directory.reset();
-  names_.server.reset();
+  directory_.reset();
+  server_.reset();
 }
 
 absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice,
@@ -169,27 +179,27 @@ absl::Status NodeParts::MakeNames(Manager& manager, DirectoryChoice choice,
                      .open = lists.open,
                      .voters = voters});
   if (!names.ok()) return names.status();
-  names_.server = std::move(names->server);
-  names_.directory = std::move(names->directory);
-  if (names_.server != nullptr) election_ = names_.server->rounds();
+  server_ = std::move(names->server);
+  directory_ = std::move(names->directory);
+  if (server_ != nullptr) election_ = server_->rounds();
   discovery_->knowledge().SetElection(election_);
   return absl::OkStatus();
 }
 
 void NodeParts::Hold(WantedName name) {
-  held_.push_back(HoldName(*names_.directory, io_, *clock_, std::move(name), options_.manager.log));
+  held_.push_back(HoldName(*directory_, io_, *clock_, std::move(name), options_.manager.log));
 }
 
 absl::Status NodeParts::MakeActors(Manager& manager, KindTable kinds) {
   const ManagerOptions& common = options_.manager;
-  auto actors = ActorSystem::Make(manager, *names_.directory,
-                                  {.io = &io_,
-                                   .threads = options_.actor_threads,
-                                   .limits = options_.actor_limits,
-                                   .drain = options_.drain_timeout,
-                                   .clock = common.clock,
-                                   .log = common.log,
-                                   .seed = common.seed});
+  auto actors = SystemCore::MakeSystem(manager, *directory_,
+                                       {.io = &io_,
+                                        .threads = options_.actor_threads,
+                                        .limits = options_.actor_limits,
+                                        .drain = options_.drain_timeout,
+                                        .clock = common.clock,
+                                        .log = common.log,
+                                        .seed = common.seed});
   if (!actors.ok()) return actors.status();
   actors_ = *std::move(actors);
   KindHostOptions hosting{.io = &io_, .clock = common.clock, .log = common.log};
@@ -200,7 +210,8 @@ absl::Status NodeParts::MakeActors(Manager& manager, KindTable kinds) {
     processes_ = std::make_unique<IsolatedProcesses>(std::move(isolated));
     hosting.isolate = processes_->isolate();
   }
-  kinds_ = std::make_unique<KindHost>(std::move(kinds), *actors_, std::move(hosting));
+  kinds_ =
+      std::make_unique<KindHost>(std::move(kinds), SystemCore::Of(*actors_), std::move(hosting));
   return options_.client ? absl::OkStatus() : kinds_->Serve(manager);
 }
 
@@ -210,7 +221,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
   if (!options_.zone.empty()) attributes[Member::kZone] = options_.zone;
   if (!options_.client)
     attributes[kSettingsAttribute] = SettingsText(ComparedSettingsOf(options_, manager));
-  auto members = ClusterMembership::Make(manager, *names_.directory,
+  auto members = ClusterMembership::Make(manager, *directory_,
                                          {.io = &io_,
                                           .seeds = discovery_->lists().seeds,
                                           .attributes = std::move(attributes),
@@ -237,15 +248,20 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
     check_timer_ = std::make_unique<LoopTimer>(io_, *clock_, [this] { RunPeriodicChecks(); });
     check_timer_->Set(clock_->Now() + comparison_->pause());
   }
-  drain_ = std::make_unique<MemberDrain>(*kinds_, *actors_, *members_);
-  starter_ =
-      std::make_unique<KindStarter>(*names_.directory, *members_, manager,
-                                    KindStarterOptions{.io = &io_,
-                                                       .host = kinds_.get(),
-                                                       .clock = common.clock,
-                                                       .seed = common.seed,
-                                                       .registered = &members_->registered()});
-  actors_->StartCalleesBy(*starter_);
+  drain_.reset(new MemberDrain(*kinds_, *actors_, *members_));
+  starter_ = StarterAccess::Make(*directory_, *members_, manager,
+                                 {.io = &io_,
+                                  .host = kinds_.get(),
+                                  .clock = common.clock,
+                                  .seed = common.seed,
+                                  .registered = &members_->registered()});
+  const std::shared_ptr<RecipientsContext>& senders = SystemCore::Of(*actors_).context();
+  senders->SetCalleeStarter(StarterAccess::CalleeStarterOf(*starter_));
+  StarterAccess::ObserveMembers(*starter_,
+                                [weak = std::weak_ptr(senders)](const MembershipView& view) {
+                                  if (const auto context = weak.lock())
+                                    context->locations().SetMembers(view);
+                                });
   if (Rebalances(kinds_->kinds())) StartRebalancer();
   absl::StatusOr<MembershipWatcher> views = members_->Watch();
   if (!views.ok()) return views.status();
@@ -278,7 +294,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
 }
 
 void NodeParts::StartRebalancer() {
-  rebalancer_ = std::make_shared<Rebalancer>(io_, clock_, kinds_->kinds(), actors_->host(),
+  rebalancer_ = std::make_shared<Rebalancer>(io_, clock_, kinds_->kinds(), SystemCore::Of(*actors_),
                                              *starter_, members_->gossip());
   has_rebalancer_ = true;
 }
@@ -533,9 +549,9 @@ DirectoryReport NodeParts::ReportDirectory() const {
   const DirectoryStats stats = directory().Stats();
   ElectionStatus election = election_ != nullptr ? election_->status() : ElectionStatus();
   RegistryObstacles obstacles;
-  if (names_.server != nullptr) {
+  if (server_ != nullptr) {
     const auto read = [](Registry& table, TimePoint now) { return table.Obstacles(now); };
-    obstacles = names_.server->host()->With(read).value_or(obstacles);
+    obstacles = server_->host()->With(read).value_or(obstacles);
   }
   const std::vector<std::string> own = directory().LimitsReached();
   std::set<std::string> limits(own.begin(), own.end());
@@ -590,7 +606,7 @@ absl::Status NodeParts::KeepRunning() {
     if (activation.count() == nullptr && !activation.each_member()) continue;
     if (patrols_.contains(path)) continue;
     auto patrol = Patrol::Make(
-        *names_.directory, *members_, *starter_,
+        *directory_, *members_, *starter_,
         {.io = &io_,
          .path = kind.path,
          .count = activation.count(),
@@ -607,8 +623,8 @@ absl::Status NodeParts::KeepRunning() {
 }
 
 void NodeParts::AddStats(NodeStats* stats) const {
-  stats->directory = names_.directory->Stats();
-  if (names_.server != nullptr) stats->registry = names_.server->Stats();
+  stats->directory = directory_->Stats();
+  if (server_ != nullptr) stats->registry = server_->Stats();
   stats->membership = members_->Stats();
   stats->actors = actors_->Stats();
   if (has_rebalancer_) stats->actors->rebalanced = rebalancer_->moved();

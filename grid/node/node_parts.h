@@ -18,30 +18,38 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "grid/actor/actor_system.h"
-#include "grid/actor/isolated_processes.h"
 #include "grid/actor/kind.h"
-#include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/actor/member_drain.h"
-#include "grid/actor/patrol.h"
-#include "grid/directory/hosted_directory.h"
-#include "grid/loop/loop_timer.h"
+#include "grid/directory/directory_options.h"
 #include "grid/manager.h"
 #include "grid/node/cluster_membership.h"
-#include "grid/node/directory_choice.h"
-#include "grid/node/held_names.h"
-#include "grid/node/load_report.h"
-#include "grid/node/member_report.h"
 #include "grid/node_options.h"
 #include "grid/node_stats.h"
 
+namespace grid {
+class DirectoryServer;
+class LoopTimer;
+class Patrol;
+}  // namespace grid
+
 namespace grid::internal {
 
+// Only declared, because the test kit installs this header.
 class ClusterDiscovery;
-class Rebalancer;
+struct DirectoryChoice;
+struct DirectoryReport;
+class DirectoryReporter;
+class ElectionRounds;
 class IoGate;
+class IsolatedProcesses;
+class LoadReport;
+class NameHolder;
+class ProgramReporter;
+class Rebalancer;
 class Reviver;
 class SettingsComparison;
+struct WantedName;
 
 // The options of a client that connects to the member with these
 // IsolatedProcessesOptions::node_settings, and has its credentials.
@@ -67,7 +75,7 @@ class NodeParts {
   // While the node runs; not at the same time as KeepRunning or a stop.
   absl::Status AddKinds(const KindTable& added);
 
-  Directory& directory() const { return *names_.directory; }
+  Directory& directory() const { return *directory_; }
   // Names are kept only while a majority of the members is there.
   bool needs_majority() const;
   ClusterDiscovery& discovery() const { return *discovery_; }
@@ -92,7 +100,7 @@ class NodeParts {
   const std::map<std::string, std::unique_ptr<Patrol>>& supervisors() const { return patrols_; }
   // For a stop: sends the actors that await their revival to the other hosts. The result expires then.
   std::weak_ptr<void> HandOverRevivals() const;
-  DirectoryServer* directory_server() const { return names_.server.get(); }  // may be null
+  DirectoryServer* directory_server() const { return server_.get(); }  // may be null
 
   void AddStats(NodeStats* stats) const;
 
@@ -130,8 +138,9 @@ class NodeParts {
   // Each uses those before it. Handlers know the shared ones only while they exist.
   const std::shared_ptr<DirectoryReporter> report_;
   std::shared_ptr<ClusterDiscovery> discovery_;
-  std::string zone_;  // as discovery has last reported it
-  HostedDirectory names_;
+  std::string zone_;                         // as discovery has last reported it
+  std::unique_ptr<DirectoryServer> server_;  // null on a node that never leads
+  std::unique_ptr<Directory> directory_;
   std::shared_ptr<ElectionRounds> election_;       // null unless the directory is hosted
   std::vector<std::shared_ptr<NameHolder>> held_;  // NodeOptions::names
   struct Marker {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "grid/actor/internal/system/system_core.h"
+#include "grid/actor/kind_host.h"
 #include "grid/actor/placement.h"
 #include "handlers/delivery.h"
 

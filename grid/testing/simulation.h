@@ -35,6 +35,7 @@
 #include "grid/testing/cluster.h"
 #include "grid/testing/host_clock.h"
 #include "grid/testing/random.h"
+#include "handlers/single_handler.h"
 
 namespace grid::testing {
 

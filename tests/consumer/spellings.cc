@@ -11,9 +11,7 @@
 #include "grid/actor/actor_system.h"
 #include "grid/actor/gather.h"
 #include "grid/actor/isolated_processes.h"
-#include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
-#include "grid/actor/patrol.h"
 #include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
 #include "grid/authenticator.h"
@@ -28,7 +26,6 @@
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
 #include "serialization/buffer_pool.h"
-#include "serialization/message.h"
 
 namespace {
 
@@ -79,12 +76,10 @@ void Spellings(boost::asio::io_context& io, const grid::Path& path, const grid::
          grid::EtcdOptions{.endpoints = {"http://127.0.0.1:2379"}}, grid::Entry{.name = name},
          grid::HolderInfo{.member = "a"}, grid::Member{.name = "a"});
 
-  ignore(grid::ActorSystemOptions{.io = &io}, grid::ActorOptions{.mailbox = {.capacity = 1}},
-         grid::Kind{.path = path, .factory = nullptr}, grid::KindHostOptions{.io = &io},
-         grid::KindStarterOptions{.io = &io}, grid::StartArguments{.name = name},
+  ignore(grid::ActorOptions{.mailbox = {.capacity = 1}},
+         grid::Kind{.path = path, .factory = nullptr}, grid::StartArguments{.name = name},
          grid::StartRequest{.name = name}, grid::StopRequest{.name = name},
-         grid::PatrolOptions{.io = &io, .path = path}, grid::ProducerOptions{.io = &io},
-         grid::PublisherOptions{.id = 1}, grid::IsolatedProcessesOptions{.io = &io},
+         grid::ProducerOptions{.io = &io}, grid::PublisherOptions{.id = 1},
          grid::Target{.name = name});
 
   ignore(grid::SingleSpec{.id = grid::HandlerId{9}}, grid::StreamSpec{.id = grid::HandlerId{9}},
@@ -92,5 +87,5 @@ void Spellings(boost::asio::io_context& io, const grid::Path& path, const grid::
          grid::StreamOptions{.has_input = true}, grid::OpenOptions{.timeout = seconds(1)},
          grid::StreamWindow{.messages = 1}, grid::Compression{.enabled = true},
          grid::Caller{.host = "a"}, grid::DecodeLimits{.max_depth = 1},
-         grid::BufferPoolOptions{.budget_bytes = 1}, grid::Message{.mux_id = 1});
+         grid::BufferPoolOptions{.budget_bytes = 1});
 }

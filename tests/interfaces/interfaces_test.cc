@@ -9,6 +9,7 @@
 #include <string>
 
 #include "grid/actor/actor_system.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/peer_group.h"
 #include "grid/testing/cluster.h"
 #include "handlers/handler_table.h"
@@ -132,7 +133,7 @@ class Interfaces : public ::testing::Test {
           {.io = &cluster_.io(), .member = manager.local(), .clock = cluster_.shared_clock()});
       status.Update(directory.status());
       directory_ = *std::move(directory);
-      auto actors = ActorSystem::Make(
+      auto actors = internal::SystemCore::MakeSystem(
           manager, *directory_,
           {.io = &cluster_.io(), .threads = 0, .clock = cluster_.shared_clock(), .log = NullLog()});
       status.Update(actors.status());

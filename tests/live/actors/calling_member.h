@@ -16,6 +16,8 @@
 #include <vector>
 
 #include "grid/actor/actor_system.h"
+#include "grid/actor/internal/isolated/process_runner.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/actor/kind_host.h"
 #include "grid/manager.h"
@@ -44,15 +46,15 @@ class CallingMember {
     auto names = MakeHostedDirectory(*manager_, hosts, std::move(directory));
     EXPECT_TRUE(names.ok()) << names.status();
     names_ = *std::move(names);
-    auto actors = ActorSystem::Make(*manager_, *names_.directory,
-                                    {.io = &thread_.io(), .threads = 1, .log = NullLog()});
+    auto actors = internal::SystemCore::MakeSystem(
+        *manager_, *names_.directory, {.io = &thread_.io(), .threads = 1, .log = NullLog()});
     EXPECT_TRUE(actors.ok()) << actors.status();
     actors_ = *std::move(actors);
     if (kinds.has_value()) {
-      processes_.emplace(
-          IsolatedProcessesOptions{.io = &thread_.io(), .program = program, .log = NullLog()});
+      processes_.emplace(internal::IsolatedProcessesOptions{
+          .io = &thread_.io(), .program = program, .log = NullLog()});
       kinds_.emplace(
-          *std::move(kinds), *actors_,
+          *std::move(kinds), internal::SystemCore::Of(*actors_),
           KindHostOptions{.io = &thread_.io(), .isolate = processes_->isolate(), .log = NullLog()});
     }
     EXPECT_TRUE(manager_->Start().ok());
@@ -77,7 +79,7 @@ class CallingMember {
 
   ActorSystem& actors() { return *actors_; }
   Manager& manager() { return *manager_; }
-  const IsolatedProcesses& processes() const { return *processes_; }
+  const internal::IsolatedProcesses& processes() const { return *processes_; }
 
   internal::StartAnswer Start(StartArguments arguments) {
     std::promise<internal::StartAnswer> started;
@@ -99,7 +101,7 @@ class CallingMember {
   std::optional<Manager> manager_;
   HostedDirectory names_;
   std::unique_ptr<ActorSystem> actors_;
-  std::optional<IsolatedProcesses> processes_;
+  std::optional<internal::IsolatedProcesses> processes_;
   std::optional<KindHost> kinds_;
 };
 

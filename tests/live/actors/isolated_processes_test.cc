@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <optional>
 
+#include "grid/actor/internal/isolated/process_runner.h"
 #include "grid/testing/capture_log.h"
 #include "handlers/delivery.h"
 #include "tests/live/actors/isolated_world.h"
@@ -31,7 +32,7 @@ bool IsGone(int64_t pid) {
 
 class IsolatedProcessesTest : public ::testing::Test {
  protected:
-  void Make(IsolatedProcessesOptions options = {}) {
+  void Make(internal::IsolatedProcessesOptions options = {}) {
     options.program = kIsolatedHost;
     world_.emplace(std::move(options));
   }
@@ -282,7 +283,7 @@ TEST_F(IsolatedProcessesTest, ProcessesAndLettersAreBounded) {
 }
 
 TEST_F(IsolatedProcessesTest, AProgramThatIsNotThereIsAnError) {
-  world_.emplace(IsolatedProcessesOptions{.program = "/nowhere/program"});
+  world_.emplace(internal::IsolatedProcessesOptions{.program = "/nowhere/program"});
   const absl::Status status = world_->Start("1").status;
   EXPECT_EQ(status.code(), absl::StatusCode::kUnavailable);
   EXPECT_NE(status.message().find("/nowhere/program: No such file"), absl::string_view::npos);

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "grid/actor/internal/host/actor_cell.h"
+#include "grid/actor/internal/isolated/process_runner.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/testing/capture_log.h"
 #include "tests/live/actors/isolated_kinds.h"
@@ -20,10 +21,10 @@ namespace grid::live {
 
 class IsolatedWorld {
  public:
-  explicit IsolatedWorld(IsolatedProcessesOptions options = {}) {
+  explicit IsolatedWorld(internal::IsolatedProcessesOptions options = {}) {
     options.io = &io_;
     options.log = log_;
-    processes_ = std::make_unique<IsolatedProcesses>(std::move(options));
+    processes_ = std::make_unique<internal::IsolatedProcesses>(std::move(options));
     thread_ = std::thread([this] { io_.run(); });
   }
   ~IsolatedWorld() {
@@ -110,7 +111,7 @@ class IsolatedWorld {
       std::make_shared<internal::ActorRuntime>(io_, io_, RealClock(), log_);
   const std::shared_ptr<LeaseToken::State> lease_ =
       std::make_shared<LeaseToken::State>(RealClock(), RealClock()->Now() + std::chrono::hours(1));
-  std::unique_ptr<IsolatedProcesses> processes_;
+  std::unique_ptr<internal::IsolatedProcesses> processes_;
   std::thread thread_;
 };
 

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "grid/actor/actor_system.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/producer.h"
 #include "grid/actor/publisher.h"
 #include "grid/actor/sequence_check.h"
@@ -65,7 +66,8 @@ class TopicsThreadsTest : public ::testing::Test {
     options.member = manager_.local();
     options.log = NullLog();
     names_ = *table_.Join(options);
-    system_ = *ActorSystem::Make(manager_, *names_, {.io = &io_, .threads = 2, .log = NullLog()});
+    system_ = *internal::SystemCore::MakeSystem(manager_, *names_,
+                                                {.io = &io_, .threads = 2, .log = NullLog()});
     for (int i = 0; i < 2; ++i) {
       heard_.push_back(std::make_shared<HeardTopics>());
       auto started = system_->Start(

@@ -31,6 +31,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_system.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/directory/etcd_directory.h"
 #include "grid/manager.h"
 #include "grid/testing/random.h"
@@ -235,7 +236,8 @@ int Run(const Settings& settings) {
     if (directory.ok()) names.directory = *std::move(directory);
   }
   if (!status.ok()) Die(kBadSetup, status.ToString());
-  auto system = ActorSystem::Make(manager, *names.directory, {.io = &io, .threads = 4});
+  auto system =
+      internal::SystemCore::MakeSystem(manager, *names.directory, {.io = &io, .threads = 4});
   if (!system.ok()) Die(kBadSetup, system.status().ToString());
   status.Update(manager.Start());
   status.Update(manager.Listen(options.local.substr(7)).status());

@@ -12,9 +12,11 @@
 #include <vector>
 
 #include "grid/actor/actor_system.h"
+#include "grid/actor/internal/supervise/patrol.h"
+#include "grid/actor/internal/supervise/starter_access.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
-#include "grid/actor/patrol.h"
 #include "grid/actor/producer.h"
 #include "tests/directory/hosted_by_hand.h"
 #include "tests/directory/registered_members.h"
@@ -79,9 +81,10 @@ struct SharedIoMember {
     directory.io = &io;
     directory.log = log;
     names = *MakeHostedDirectory(*manager, hosts, directory);
-    system =
-        *ActorSystem::Make(*manager, *names.directory, {.io = &io, .threads = threads, .log = log});
-    kinds = std::make_unique<KindHost>(Kinds(), *system, KindHostOptions{.io = &io, .log = log});
+    system = *internal::SystemCore::MakeSystem(*manager, *names.directory,
+                                               {.io = &io, .threads = threads, .log = log});
+    kinds = std::make_unique<KindHost>(Kinds(), internal::SystemCore::Of(*system),
+                                       KindHostOptions{.io = &io, .log = log});
     EXPECT_TRUE(kinds->Serve(*manager).ok());
     members = std::make_unique<RegisteredMembers>(
         *names.directory,
@@ -89,8 +92,8 @@ struct SharedIoMember {
                                          .member = manager->local(),
                                          .attributes = {{Member::kKinds, kinds->kinds().Paths()}},
                                          .log = log});
-    starter = std::make_unique<KindStarter>(*names.directory, *members, *manager,
-                                            KindStarterOptions{.io = &io, .host = kinds.get()});
+    starter = internal::StarterAccess::Make(*names.directory, *members, *manager,
+                                            {.io = &io, .host = kinds.get()});
     EXPECT_TRUE(manager->Start().ok());
     EXPECT_TRUE(manager->Listen(manager->local().substr(7)).ok());
     patrol = *Patrol::Make(*names.directory, *members, *starter,

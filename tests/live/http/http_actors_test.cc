@@ -10,6 +10,7 @@
 #include "grid/authorization.h"
 #include "grid/http_calls.h"
 #include "grid/node.h"
+#include "handlers/internal/reserved_ids.h"
 #include "tests/live/http/http_caller.h"
 #include "tests/live/tools_fixture.h"
 

@@ -18,9 +18,10 @@
 #include <vector>
 
 #include "grid/actor/actor_system.h"
+#include "grid/actor/internal/supervise/patrol.h"
 #include "grid/actor/kind_factory.h"
-#include "grid/actor/patrol.h"
 #include "grid/loop/loop_timer.h"
+#include "grid/node/directory_choice.h"
 #include "grid/node/node_parts.h"
 #include "grid/testing/cluster.h"
 #include "grid/testing/probe.h"

@@ -12,6 +12,8 @@
 #include <vector>
 
 #include "grid/actor/coroutine_actor.h"
+#include "grid/node/directory_choice.h"
+#include "grid/node/member_report.h"
 #include "grid/node/node_parts.h"
 #include "grid/sleep.h"
 #include "grid/testing/capture_log.h"

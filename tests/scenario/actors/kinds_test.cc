@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "grid/actor/internal/supervise/starter_access.h"
 #include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/testing/cluster.h"
@@ -86,12 +87,11 @@ class KindsTest : public ::testing::Test {
     }
     node.kinds = std::make_unique<KindHost>(std::move(table), *node.actors, std::move(kinds));
     ASSERT_TRUE(node.kinds->Serve(manager).ok());
-    node.starter =
-        std::make_unique<KindStarter>(*node.names, *node.members, manager,
-                                      KindStarterOptions{.io = &cluster_->io(),
-                                                         .host = node.kinds.get(),
-                                                         .clock = cluster_->shared_clock(),
-                                                         .seed = 1});
+    node.starter = internal::StarterAccess::Make(*node.names, *node.members, manager,
+                                                 {.io = &cluster_->io(),
+                                                  .host = node.kinds.get(),
+                                                  .clock = cluster_->shared_clock(),
+                                                  .seed = 1});
   }
   ~KindsTest() override { Clear(); }
   void Clear() {

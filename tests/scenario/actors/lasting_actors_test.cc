@@ -12,6 +12,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/system/system_core.h"
+#include "grid/actor/kind_host.h"
 #include "grid/actor/publisher.h"
 #include "grid/sleep.h"
 #include "grid/testing/probe.h"
@@ -122,8 +124,9 @@ class LastingActorsTest : public ::testing::Test {
     for (const int other : {1, 2}) simulation_->SetCut(0, other, cut);
   }
   void StopActor(int key, StopMode mode) {
-    simulation_->actors(0).host().StopActor(*Name::Parse(absl::StrCat("t/sum/", key)), 0, mode,
-                                            Completion<absl::Status>([](const absl::Status&) {}));
+    internal::SystemCore::Of(simulation_->actors(0))
+        .StopActor(*Name::Parse(absl::StrCat("t/sum/", key)), 0, mode,
+                   Completion<absl::Status>([](const absl::Status&) {}));
     simulation_->RunFor(milliseconds(10));
   }
   absl::Status StopMember(int node) {
@@ -241,8 +244,8 @@ TEST_F(LastingActorsTest, CallWaitsWhileTheDirectoryIsSlowToReleaseTheName) {
   const int leader = *simulation_->Leaders().begin(), host = (leader + 1) % 3;
   const Name name = simulation_->actors(host).Residents().at(0).name;
   simulation_->SetCut(host, leader, true);
-  simulation_->actors(host).host().RetireActor(
-      name, 0, Completion<absl::Status>([](const absl::Status&) {}));
+  internal::SystemCore::Of(simulation_->actors(host))
+      .RetireActor(name, 0, Completion<absl::Status>([](const absl::Status&) {}));
   ASSERT_TRUE(simulation_->RunUntil([&] { return !stopped_.empty(); }, seconds(1)));
   testing::Probe<absl::Status> call;
   simulation_->actors(kClient).To(name.text()).Send(kIncrease, 1, call.Handler());

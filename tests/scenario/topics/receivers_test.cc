@@ -11,6 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_host.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/sleep.h"
 #include "tests/scenario/topics/fleet.h"
 
@@ -67,8 +68,9 @@ class ReceiversTest : public ::testing::Test {
     return [this] { return std::make_unique<Lingering>(handled_); };
   }
   void Retire(const char* name, int node = kHost, uint64_t epoch = 0) {
-    fleet_.simulation.actors(node).host().RetireActor(
-        *Name::Parse(name), epoch, Completion<absl::Status>([](const absl::Status&) {}));
+    internal::SystemCore::Of(fleet_.simulation.actors(node))
+        .RetireActor(*Name::Parse(name), epoch,
+                     Completion<absl::Status>([](const absl::Status&) {}));
     fleet_.simulation.RunFor(seconds(2));
   }
   const Line& Publish(const Publisher& publisher) {

@@ -800,8 +800,8 @@ TEST(LocalSubscriberTest, GetsEveryPublicationWhileItsMemberIsCutOff) {
 TEST(OwnSubscriptionsTest, RetiredActorGetsTheMessagesOfItsAbsence) {
   Chat chat(1);
   chat.MakePublisher(kClient, /*groups=*/false);
-  chat.simulation.actors(chat.host).host().RetireActor(
-      *Name::Parse(Audit(0)), 0, Completion<absl::Status>([](const absl::Status&) {}));
+  internal::SystemCore::Of(chat.simulation.actors(chat.host))
+      .RetireActor(*Name::Parse(Audit(0)), 0, Completion<absl::Status>([](const absl::Status&) {}));
   chat.Await("release", [&] { return chat.Names() == 0; });
   chat.Publish(3);
   chat.simulation.RunFor(seconds(3));

@@ -14,9 +14,10 @@
 #include <vector>
 
 #include "grid/actor/internal/supervise/member_caller.h"
+#include "grid/actor/internal/supervise/patrol.h"
+#include "grid/actor/internal/supervise/starter_access.h"
 #include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
-#include "grid/actor/patrol.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/virtual_clock.h"
@@ -235,10 +236,9 @@ class KindWorld : public ::testing::Test {
         std::move(table), *process->actors,
         KindHostOptions{.io = &io_, .max_under_way = 100, .clock = clock_, .log = NullLog()});
     process->caller = std::make_shared<Caller>(*this, name);
-    process->starter = std::make_unique<KindStarter>(
+    process->starter = internal::StarterAccess::Make(
         *process->names, *process->members, process->caller,
-        KindStarterOptions{
-            .io = &io_, .host = process->kinds.get(), .clock = clock_, .seed = starts_});
+        {.io = &io_, .host = process->kinds.get(), .clock = clock_, .seed = starts_});
     processes_[name] = std::move(process);
     return *processes_[name];
   }

@@ -37,8 +37,7 @@ BESIDE_SMALL = System("grid beside small calls", "bench_default", ("--small-call
 EMBEDDED = "embedded"
 IO = System("grid io", "bench_grid", ("--handler", "io"), (EMBEDDED, "raw bytes", "run_on=kIoThread"))
 WORKER = System("grid worker", "bench_grid", ("--handler", "worker"), (EMBEDDED, "raw bytes"))
-ACTOR = System("grid actor", "bench_grid", ("--handler", "actor"),
-               (EMBEDDED, "actors on the I/O thread", "large mailbox"))
+ACTOR = System("grid actor", "bench_grid_actors", options=(EMBEDDED, "one actor thread", "large mailbox"))
 TOPIC = System("grid topic", "bench_grid_topics_sends")
 HTTP = System("grid", "bench_http")
 GRID_OVERLOAD = System("grid", "bench_grid_overload")

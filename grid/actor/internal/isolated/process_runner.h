@@ -13,6 +13,8 @@
 
 #include <atomic>
 #include <boost/asio/posix/stream_descriptor.hpp>
+#include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -27,12 +29,35 @@
 #include "grid/actor/internal/isolated/isolated_pipe.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/actor/letter.h"
+#include "grid/base/log.h"
 #include "grid/base/totals.h"
 #include "grid/directory/lease_token.h"
 #include "grid/loop/loop_timer.h"
 #include "handlers/completion.h"
 
 namespace grid::internal {
+
+struct IsolatedProcessesOptions {
+  // Starts the processes and reads from them. It must outlive the IsolatedProcesses and its actors.
+  // Each thread that runs it must keep doing so while processes exist, because the kernel ends a
+  // process when the thread that started it ends. Required.
+  boost::asio::io_context* io = nullptr;
+  // The program to run, which needs the hook and the same kinds.
+  std::string program = "/proc/self/exe";
+  // Time from the start of the process until its actor has started. After that the process is
+  // killed, and the start fails with kDeadlineExceeded.
+  std::chrono::milliseconds start{10'000};
+  // Time for OnStop and the end of the actor's system, before the process is killed.
+  // An actor with a stop hook gets its ActorOptions::stop_timeout in addition.
+  std::chrono::milliseconds stop{5'000};
+
+  size_t max_processes = 100;                  // beyond it starts fail, kResourceExhausted
+  size_t max_frame_bytes = size_t{128} << 20;  // of one message or response, with its header
+  size_t max_line_bytes = 4096;                // of standard error; longer lines are split
+  std::shared_ptr<LogSink> log = nullptr;      // null: DefaultLog
+  // How the process connects to the host's cluster.
+  std::map<std::string, std::string> node_settings = {};
+};
 
 class IsolatedProcess;
 
@@ -58,6 +83,21 @@ class ProcessRunner final : public std::enable_shared_from_this<ProcessRunner> {
   Totals<IsolatedProcessesStats> counters_;
   std::set<std::shared_ptr<IsolatedProcess>> processes_;
   bool closed_ = false;
+};
+
+// Owns a ProcessRunner. Any thread, but the destructor must run on a thread that runs `io`, or while
+// none does. It kills the processes that are left, and waits for them.
+class IsolatedProcesses {
+ public:
+  explicit IsolatedProcesses(IsolatedProcessesOptions options);
+  ~IsolatedProcesses();
+
+  // For KindHostOptions::isolate.
+  std::function<ActorFactory(const StartArguments& arguments)> isolate();
+  IsolatedProcessesStats Stats() const;
+
+ private:
+  const std::shared_ptr<ProcessRunner> runner_;
 };
 
 class IsolatedProcess final : public std::enable_shared_from_this<IsolatedProcess> {

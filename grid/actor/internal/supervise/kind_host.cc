@@ -9,7 +9,6 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_metrics.h"
-#include "grid/actor/actor_system.h"
 #include "grid/actor/internal/host/letter_ledger.h"
 #include "grid/actor/internal/send/callee_starter.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
@@ -317,9 +316,6 @@ void KindHost::Core::Stop(const StopMessage& message, Completion<StopAnswer> com
   };
   actors_->StopActor(*name, message.epoch, mode, Completion<absl::Status>(std::move(stopped)));
 }
-
-KindHost::KindHost(KindTable kinds, ActorSystem& actors, KindHostOptions options)
-    : KindHost(std::move(kinds), actors.host(), std::move(options)) {}
 
 KindHost::KindHost(KindTable kinds, internal::ActorHost& actors, KindHostOptions options)
     : core_(std::make_shared<Core>(std::move(kinds), actors, std::move(options))) {}

@@ -13,6 +13,7 @@
 #include "grid/actor/internal/supervise/member_caller.h"
 #include "grid/actor/internal/supervise/neighbour_counts.h"
 #include "grid/actor/internal/supervise/start_failures.h"
+#include "grid/actor/internal/supervise/starter_access.h"
 #include "grid/actor/kind_host.h"
 #include "grid/base/host_url.h"
 #include "grid/base/if_alive.h"
@@ -31,6 +32,7 @@ namespace grid {
 using internal::ForwardedClient;
 using internal::IfAlive;
 using internal::KindPathOf;
+using internal::KindStarterOptions;
 using internal::StartAnswer;
 using internal::StopAnswer;
 
@@ -616,14 +618,19 @@ void KindStarter::Core::Close() {
   }
 }
 
-KindStarter::KindStarter(Directory& directory, Membership& members, Manager& manager,
-                         KindStarterOptions options)
-    : KindStarter(directory, members, std::make_shared<ManagerCaller>(manager, options.host),
-                  options) {}
+std::unique_ptr<KindStarter> internal::StarterAccess::Make(Directory& directory,
+                                                           Membership& members, Manager& manager,
+                                                           const KindStarterOptions& options) {
+  return Make(directory, members, std::make_shared<ManagerCaller>(manager, options.host), options);
+}
 
-KindStarter::KindStarter(Directory& directory, Membership& members,
-                         std::shared_ptr<internal::MemberCaller> caller, KindStarterOptions options)
-    : core_(std::make_shared<Core>(directory, members, std::move(caller), std::move(options))) {}
+std::unique_ptr<KindStarter> internal::StarterAccess::Make(Directory& directory,
+                                                           Membership& members,
+                                                           std::shared_ptr<MemberCaller> caller,
+                                                           const KindStarterOptions& options) {
+  return std::unique_ptr<KindStarter>(new KindStarter(
+      std::make_shared<KindStarter::Core>(directory, members, std::move(caller), options)));
+}
 
 KindStarter::~KindStarter() {
   IoStrand::Of(core_->io()).RunNow([this] {
@@ -646,8 +653,8 @@ void KindStarter::StartStart(const Access& starter, StartRequest request,
   starter.gate->PostOrFail(std::move(completion), &EndedUnsentError, std::move(begin));
 }
 
-internal::CalleeStarter KindStarter::callee_starter() const {
-  return [gate = core_->gate(), weak = std::weak_ptr<Core>(core_)](
+internal::CalleeStarter internal::StarterAccess::CalleeStarterOf(const KindStarter& starter) {
+  return [gate = starter.core_->gate(), weak = std::weak_ptr(starter.core_)](
              const Name& name, const ForwardedClient* client, std::chrono::milliseconds limit,
              internal::CalleeStarted started) {
     auto kept = client != nullptr ? std::make_shared<const ForwardedClient>(*client) : nullptr;
@@ -659,8 +666,10 @@ internal::CalleeStarter KindStarter::callee_starter() const {
   };
 }
 
-void KindStarter::ObserveMembers(std::function<void(const MembershipView&)> observer) const {
-  PostTo(core_->io(), IfAlive(core_.get(), &Core::Observe, std::move(observer)));
+void internal::StarterAccess::ObserveMembers(const KindStarter& starter,
+                                             std::function<void(const MembershipView&)> observer) {
+  PostTo(starter.core_->io(),
+         IfAlive(starter.core_.get(), &KindStarter::Core::Observe, std::move(observer)));
 }
 
 void KindStarter::StartStop(const Access& starter, StopRequest request,

@@ -1,4 +1,4 @@
-#include "grid/actor/patrol.h"
+#include "grid/actor/internal/supervise/patrol.h"
 
 #include <algorithm>
 #include <atomic>

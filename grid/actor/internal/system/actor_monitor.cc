@@ -26,7 +26,7 @@ void ActorMonitor::OnStarved(ActorRuntime& runtime, TimePoint now) {
   runtime.log->Log(
       LogLevel::kWarning,
       "actor handlers have blocked all actor threads for over a second, and other actors are "
-      "waiting; move blocking work to other threads, or raise ActorSystemOptions::threads");
+      "waiting; move blocking work to other threads, or raise NodeOptions::actor_threads");
 }
 
 ResidentList ActorMonitor::NextBatch(const ResidentIndex& index) {

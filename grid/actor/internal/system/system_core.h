@@ -40,12 +40,28 @@
 
 namespace grid::internal {
 
+struct ActorSystemOptions {
+  // Runs timers, and callbacks of the directory. It must run until Stop has completed, and exist
+  // until the system is gone and the manager, whose threads post to it, has stopped.
+  boost::asio::io_context* io = nullptr;
+  int threads = -1;  // NodeOptions::actor_threads
+  ActorLimits limits = {};
+  std::chrono::milliseconds drain{30'000};  // NodeOptions::drain_timeout
+  std::shared_ptr<Clock> clock = nullptr;   // the manager's; null: the real one
+  std::shared_ptr<LogSink> log = nullptr;   // null: DefaultLog
+  uint64_t seed = 0;                        // for routing, pauses and call ids; 0: random
+};
+
 class SystemCore final : public ActorHost, public std::enable_shared_from_this<SystemCore> {
  public:
-  // `options` were checked.
+  // A manager has at most one system. It and `directory` must outlive the system, whose destructor
+  // kills all actors and waits for their threads. kInvalidArgument names the invalid option.
+  static absl::StatusOr<std::unique_ptr<ActorSystem>> MakeSystem(Manager& manager,
+                                                                 Directory& directory,
+                                                                 ActorSystemOptions options);
   SystemCore(Manager& manager, Directory& directory, ActorSystemOptions options,
              ActorSystem* system);
-  static SystemCore& Of(const ActorSystem& from) { return static_cast<SystemCore&>(from.host()); }
+  static SystemCore& Of(const ActorSystem& from) { return *from.core_; }
 
   // Registers the handlers, and begins to watch the threads; before anything else.
   absl::Status Serve(Manager& manager);
@@ -71,7 +87,6 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   }
   const std::shared_ptr<RecipientsContext>& context() const { return context_; }
   TopicTable& publishers() { return publishers_; }
-  void SetCalleeStarter(CalleeStarter starter) { context_->SetCalleeStarter(std::move(starter)); }
   ResidentList All(const Path& path = Path::Root()) const;
   std::vector<Entry> List() const;
   size_t MarkAllDraining();

@@ -8,6 +8,7 @@
 
 #include "grid/actor/actor_system.h"
 #include "grid/actor/internal/host/actor_host.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/directory/directory_client.h"
 #include "grid/testing/cluster.h"
 #include "tests/directory/answering_backend.h"
@@ -46,10 +47,10 @@ TEST(ReviveMarkTest, ReleaseOfAStoppedActorFollowsItsMark) {
                                         .process = std::make_shared<ProcessId>()},
                                        std::move(owned))
                              .value();
-  const auto system =
-      ActorSystem::Make(cluster.manager(0), *directory,
-                        {.io = &cluster.io(), .threads = 0, .clock = cluster.shared_clock()})
-          .value();
+  const auto system = internal::SystemCore::MakeSystem(
+                          cluster.manager(0), *directory,
+                          {.io = &cluster.io(), .threads = 0, .clock = cluster.shared_clock()})
+                          .value();
   struct Job final : Actor {};
   system->Start(
       *Name::Parse("work/job/1"), [] { return std::make_unique<Job>(); },

@@ -5,6 +5,7 @@
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 
+#include "grid/actor/internal/supervise/starter_access.h"
 #include "tests/unit/actor/kind_world.h"
 #include "tests/unit/membership/fixed_members.h"
 
@@ -47,7 +48,7 @@ TEST_F(KindStarterTest, StartedThere_ThenAlreadyRunning) {
 TEST_F(KindStarterTest, CalleeIsNotJudgedBeforeTheMembersAreKnown) {
   const auto members_unknown = [this](const KindStarter& starter) {
     bool unknown = false;
-    starter.callee_starter()(
+    internal::StarterAccess::CalleeStarterOf(starter)(
         N("shop/cart/7"), nullptr, seconds(1),
         [&](const internal::CalleeStart& start) { unknown = start.members_unknown; });
     Run(milliseconds(10));
@@ -57,19 +58,20 @@ TEST_F(KindStarterTest, CalleeIsNotJudgedBeforeTheMembersAreKnown) {
   table_.SetReachable("client", false);
   // Like the first view of gossip without seeds.
   FixedMembers empty(io_, "client", {});
-  const KindStarter merging(*client.names, empty, client.caller,
-                            {.io = &io_, .clock = clock_, .registered = &client.members->board()});
+  const auto merging = internal::StarterAccess::Make(
+      *client.names, empty, client.caller,
+      {.io = &io_, .clock = clock_, .registered = &client.members->board()});
   EXPECT_TRUE(members_unknown(*client.starter));
-  EXPECT_TRUE(members_unknown(merging));
+  EXPECT_TRUE(members_unknown(*merging));
 
   table_.SetReachable("client", true);
   ASSERT_TRUE(RunUntil([&] { return client.members->View()->number != 0; }, seconds(60)));
   EXPECT_FALSE(members_unknown(*client.starter));
-  EXPECT_FALSE(members_unknown(merging)) << "the cluster has no members";
+  EXPECT_FALSE(members_unknown(*merging)) << "the cluster has no members";
 
   MakeThree();
   EXPECT_FALSE(members_unknown(*client.starter));
-  EXPECT_TRUE(members_unknown(merging)) << "its view lacks the registered members";
+  EXPECT_TRUE(members_unknown(*merging)) << "its view lacks the registered members";
 }
 
 TEST_F(KindStarterTest, TheFactoryGetsItsArguments) {
@@ -221,12 +223,12 @@ struct LookupCounter final : Directory {
 TEST_F(KindStarterTest, ExplicitStartsShareLookups_AndStillSpread) {
   MakeThree();
   LookupCounter names(*At("a").names);
-  KindStarter starter(names, *At("a").members, At("a").caller,
-                      {.io = &io_, .clock = clock_, .seed = 1});
+  const auto starter = internal::StarterAccess::Make(names, *At("a").members, At("a").caller,
+                                                     {.io = &io_, .clock = clock_, .seed = 1});
   int next = 0;
   const auto start_together = [&](int count) {
     for (int i = 0; i < count; ++i) {
-      starter.Start(Cart(std::to_string(next++)), [](const absl::StatusOr<StartResult>&) {});
+      starter->Start(Cart(std::to_string(next++)), [](const absl::StatusOr<StartResult>&) {});
     }
     Run(milliseconds(10));
   };
@@ -432,9 +434,9 @@ TEST_F(KindStarterTest, MembersThatJoinAreWaitedFor) {
 TEST_F(KindStarterTest, WhatIsUnderWayIsBounded) {
   Start("a", {});
   Run(seconds(1));
-  At("a").starter = std::make_unique<KindStarter>(
-      *At("a").names, *At("a").members, At("a").caller,
-      KindStarterOptions{.io = &io_, .max_under_way = 1, .clock = clock_, .seed = 1});
+  At("a").starter =
+      internal::StarterAccess::Make(*At("a").names, *At("a").members, At("a").caller,
+                                    {.io = &io_, .max_under_way = 1, .clock = clock_, .seed = 1});
   testing::Probe<absl::StatusOr<StartResult>> first("first"), second("second");
   At("a").starter->Start(Cart("1"), first.Handler());
   At("a").starter->Start(Cart("2"), second.Handler());

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "grid/actor/actor_options.h"
 #include "grid/actor/internal/send/delivery_order.h"
 #include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/internal/topics/audience.h"
