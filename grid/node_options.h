@@ -4,6 +4,7 @@
 #define GRID_GRID_NODE_OPTIONS_H_
 
 #include <chrono>
+#include <cstddef>
 #include <memory>
 #include <span>
 #include <string>
@@ -158,6 +159,14 @@ struct NodeOptions {
   // whether callers need one; "rules", whether there are access rules; and each state folder, by its
   // absolute path. This member's entries here are left out of that comparison (grid/docs/operating.md).
   std::vector<std::string> may_differ = {};
+
+  // --- Further limits (grid/docs/limits.md) ---
+  // A suspect member is marked down after the first time if all members have lost their connection to
+  // it, and after the second if it is only silent. Each is 1 s to a day.
+  std::chrono::milliseconds gossip_lost{5'000};
+  std::chrono::milliseconds gossip_silent{15'000};
+  int max_processes = 100;                     // of this member's isolated actors
+  size_t max_answer_bytes = size_t{64} << 20;  // one response, event or list from etcd
 };
 
 // One of the fields that programs offer as flags and as keys of YAML files.

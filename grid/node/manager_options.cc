@@ -285,11 +285,14 @@ absl::Status TidyClusterOptions(NodeOptions* options) {
   const std::pair<const char*, int> limits[] = {{"max_names", options->max_names},
                                                 {"max_watches", options->max_watches},
                                                 {"max_operations", options->max_operations},
-                                                {"max_sessions", options->max_sessions}};
+                                                {"max_sessions", options->max_sessions},
+                                                {"max_processes", options->max_processes}};
   for (const auto& [name, limit] : limits) {
     if (limit >= 1) continue;
     return absl::InvalidArgumentError(absl::StrCat("NodeOptions::", name, ": must be at least 1"));
   }
+  if (options->max_answer_bytes < 1024)
+    return absl::InvalidArgumentError("NodeOptions::max_answer_bytes: must be at least 1 KiB");
   if (options->gossip_fan_out < 1 || options->gossip_fan_out > 32) {
     return absl::InvalidArgumentError("NodeOptions::gossip_fan_out: must be 1 to 32");
   }
@@ -434,6 +437,8 @@ absl::Status InNodeOptions(const absl::Status& status) {
                            {"EtcdOptions::key_file", "NodeOptions::etcd_key"},
                            {"EtcdOptions::ca_file", "NodeOptions::etcd_ca"},
                            {"EtcdOptions::key_passphrase", "NodeOptions::etcd_key_passphrase_file"},
+                           {"GossipMembershipOptions::lost", "NodeOptions::gossip_lost"},
+                           {"GossipMembershipOptions::silent", "NodeOptions::gossip_silent"},
                            {"ManagerOptions::allowed_origins", "NodeOptions::allowed_origins"},
                            {"ManagerOptions::client_authenticator and operator_authenticator",
                             "NodeOptions::client_token_file and NodeOptions::operator_token_file"},

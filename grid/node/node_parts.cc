@@ -204,7 +204,9 @@ absl::Status NodeParts::MakeActors(Manager& manager, KindTable kinds) {
   actors_ = *std::move(actors);
   KindHostOptions hosting{.io = &io_, .clock = common.clock, .log = common.log};
   if (options_.isolated_actors) {
-    IsolatedProcessesOptions isolated{.io = &io_, .log = common.log};
+    IsolatedProcessesOptions isolated{.io = &io_,
+                                      .max_processes = static_cast<size_t>(options_.max_processes),
+                                      .log = common.log};
     NodeOptions own = options_;
     for (const auto& [name, field] : InheritedOptions(own)) isolated.node_settings[name] = *field;
     processes_ = std::make_unique<IsolatedProcesses>(std::move(isolated));
@@ -225,6 +227,8 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
                                          {.io = &io_,
                                           .seeds = discovery_->lists().seeds,
                                           .attributes = std::move(attributes),
+                                          .lost = options_.gossip_lost,
+                                          .silent = options_.gossip_silent,
                                           .clock = common.clock,
                                           .log = common.log,
                                           .seed = common.seed,

@@ -133,6 +133,10 @@ void AddLimitFlags(CLI::App& app, const std::vector<ProgramFlag>& own, NodeOptio
   add.Time("--lease", &options->lease, "how long a dead member keeps its names", /*least_ms=*/1000);
   add.Time("--start-timeout", &options->start_timeout,
            "wait this long to join, then fail; with 0s, join in the background", /*least_ms=*/0);
+  add.Time("--gossip-lost", &options->gossip_lost,
+           "mark a suspect down after this time if it has lost its connections", /*least_ms=*/1000);
+  add.Time("--gossip-silent", &options->gossip_silent,
+           "mark a suspect down after this time if it is only silent", /*least_ms=*/1000);
 
   Limits& rpc = options->manager.limits;
   add.Size("--max-message-bytes", &rpc.max_message_bytes, "one WebSocket message", UINT32_MAX);
@@ -154,10 +158,12 @@ void AddLimitFlags(CLI::App& app, const std::vector<ProgramFlag>& own, NodeOptio
             "directory watches; a leader serves ten times as many", kLargestCountFlag / 10);
   add.Count("--max-operations", &options->max_operations, "directory operations in flight");
   add.Count("--max-sessions", &options->max_sessions, "members of a hosted directory");
+  add.Size("--max-answer-bytes", &options->max_answer_bytes, "one response or list from etcd");
 
   ActorLimits& actors = options->actor_limits;
   add.Count("--actor-threads", &options->actor_threads, "threads that run actors", 1024);
   add.Count("--max-actors", &actors.max_actors, "actors and mailboxes");
+  add.Count("--max-processes", &options->max_processes, "isolated actors");
   add.Count("--max-deliveries", &actors.max_deliveries, "incoming actor messages in flight");
   add.Count("--max-calls", &actors.max_calls, "outgoing actor messages in flight");
   add.Count("--max-waiting-calls", &actors.max_waiting_calls, "messages that wait for an actor");

@@ -117,6 +117,13 @@ TEST_F(IsolatedCallsTest, AWorkerWithItsOwnClientStartsAnotherActor) {
             "OK\n");
 }
 
+TEST_F(IsolatedCallsTest, ANodeStartsNoMoreThanMaxProcesses) {
+  const std::string node = "GRID_TEST_NODE=" + hosts_[0];
+  EXPECT_THAT(
+      RunProgram({"env", node, "GRID_TEST_NO_CLIENT=1", "GRID_TEST_ONE_PROCESS=1", kHost}).out,
+      ::testing::HasSubstr("max_processes is 1"));
+}
+
 TEST_F(IsolatedCallsTest, WorkersCallAtTheSameTime_UnderNamesOfTheirOwn) {
   Make();
   ASSERT_TRUE(first_->StartTarget(heard_).ok());

@@ -3,7 +3,7 @@
 //
 // With GRID_TEST_NODE=ADDRESS it is a Node, in which one such actor starts and calls another. With
 // GRID_TEST_NO_CLIENT too, the actors have no client function, and with GRID_TEST_OWN_CLIENT they
-// have options of their own.
+// have options of their own. GRID_TEST_ONE_PROCESS leaves no room for the second actor.
 #include <unistd.h>
 
 #include <cstdio>
@@ -16,7 +16,9 @@
 namespace {
 
 int RunNode(const char* address, grid::Kind workers) {
-  grid::Node node({.local = address, .isolated_actors = true});
+  const bool one_process = std::getenv("GRID_TEST_ONE_PROCESS") != nullptr;
+  grid::Node node(
+      {.local = address, .isolated_actors = true, .max_processes = one_process ? 1 : 2});
   workers.activation = grid::Activation::OnCall();
   node.Host(std::move(workers));
   absl::Status status = node.Start();

@@ -75,6 +75,24 @@ TEST_F(ChangingClusterTest, ReportsNameAMemberThatHasLeft_AsAbsentWhileItIsListe
   EXPECT_GE(report.departed_ms["http://node3:9000"], 10'000);
 }
 
+TEST(FailureDetectionTest, TheNodesOptionsDecideWhenASuspectIsDown) {
+  for (const bool crashes : {true, false}) {
+    SCOPED_TRACE(crashes ? "crashed" : "suspended");
+    NodeOptions options;
+    (crashes ? options.gossip_lost : options.gossip_silent) = std::chrono::seconds(50);
+    if (crashes) options.gossip_silent = std::chrono::seconds(100);
+    testing::Simulation simulation({.node = options});
+    simulation.RunFor(std::chrono::seconds(10));
+    crashes ? simulation.Crash(2) : simulation.SetSuspended(2, true);
+    const auto is_down = [&] {
+      const auto view = simulation.members(0).View();
+      return view->Find(simulation.cluster().name(2))->state == MemberState::kDown;
+    };
+    EXPECT_FALSE(simulation.RunUntil(is_down, std::chrono::seconds(40)));
+    EXPECT_TRUE(simulation.RunUntil(is_down, std::chrono::seconds(30)));
+  }
+}
+
 TEST_F(ChangingClusterTest, ADnsSeedWithNamedVoters_FormsOneCluster_ThatGrowsAndShrinks) {
   // The last form is a plain name, which turns out to be that of several members.
   for (const char* prefix : {"dns://", "", "http://"}) {

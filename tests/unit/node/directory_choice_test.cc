@@ -27,6 +27,10 @@ TEST(DirectoryChoiceTest, SayWhereItIs) {
   EXPECT_EQ(etcd->kind, Kind::kEtcd);
   EXPECT_THAT(etcd->etcd.endpoints, ElementsAre("http://a:1", "http://[::1]:2"));
   EXPECT_EQ(etcd->etcd.prefix, "grid/");
+  EXPECT_EQ(etcd->etcd.max_answer_bytes, EtcdOptions().max_answer_bytes);
+  EXPECT_EQ(
+      ChooseDirectory({.directory = "etcd://a:1", .max_answer_bytes = 4096})->etcd.max_answer_bytes,
+      4096u);
   const auto tls = ChooseDirectory({.directory = "etcds://a:1,b:2", .etcd_ca = "ca"});
   ASSERT_TRUE(tls.ok()) << tls.status();
   EXPECT_EQ(tls->kind, Kind::kEtcd);
