@@ -93,9 +93,7 @@ class ActorCell final : public ResidentBox {
   void LogFailure(const char* event, const absl::Status& error);
   std::shared_ptr<ActorSubscriptions>& subscriptions() { return subscriptions_; }
   bool has_stop_hook() const { return launched_ && actor_->stop_hook_ != nullptr; }
-  bool stopped_itself() const { return stopped_itself_; }
   void StopSelf(StopMode mode) {
-    stopped_itself_ = true;
     SetEnding(Ending::kOnPurpose);
     runtime_->stop_self != nullptr ? runtime_->stop_self(mode) : Stop(mode);
   }
@@ -203,7 +201,7 @@ class ActorCell final : public ResidentBox {
 
   // When a coroutine took the last free lane, unless one has ended since.
   std::atomic<TimePoint> awaits_since_{TimePoint::max()};
-  std::atomic<bool> was_stuck_{false}, stopped_itself_{false};
+  std::atomic<bool> was_stuck_{false};
   std::atomic<bool> started_with_hook_{false}, retiring_{false};
   std::atomic<bool> asked_to_retire_{false};  // with or without a hook
   // An early permit is one that was requested while the mailbox was open.

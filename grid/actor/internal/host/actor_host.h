@@ -25,7 +25,7 @@ namespace grid::internal {
 // when OnStart has succeeded, so that other hosts can tell a failed start from a deliberate stop.
 inline constexpr char kReviveMark[] = "grid-revive";
 inline constexpr char kMarkStarting[] = "starting", kMarkStarted[] = "started";
-// A payload of the reason for an actor's end: failures of OnStart have helped to exhaust max_restarts.
+// A payload of the status of an actor's end. It carries Ending::kRestartsFailed, also out of a process.
 inline constexpr char kFailedRestartsUrl[] = "grid/actor/failed-restarts";
 inline bool IsMarkedStarting(const Attributes& attributes) {
   const auto mark = attributes.find(kReviveMark);

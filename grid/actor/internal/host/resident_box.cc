@@ -222,6 +222,7 @@ void ResidentBox::LoseLease(const absl::Status& why) {
   if (holding_ != Holding::kExclusive) return;
   const absl::Status error =
       absl::AbortedError(absl::StrCat(name_.text(), ": the lease was lost: ", why.message()));
+  NoteEnding(Ending::kLeaseLost);
   if (StopBecause(StopMode::kKill, error)) Count(runtime_->counters[&ActorStats::leases_lost]);
 }
 

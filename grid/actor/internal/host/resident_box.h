@@ -59,8 +59,18 @@ class BoxAnswers final : public AnswerObserver {
   std::atomic<bool> killed_{false};
 };
 
-// Why an actor or its subscription ends. Publishers keep the messages of one that has failed or moves.
-enum class Ending : uint8_t { kUnknown, kOnPurpose, kNeverStarted, kFailed, kMoves };
+// Why an actor or its subscription ends. The first reason counts, except that an actor's own stop and a
+// cancelled move make it kOnPurpose. From kFailed on, publishers keep its messages. From
+// kRestartsFailed on, Kind::revive starts it again.
+enum class Ending : uint8_t {
+  kUnknown,
+  kOnPurpose,
+  kNeverStarted,
+  kFailed,
+  kRestartsFailed,  // failures of OnStart have helped to exhaust max_restarts
+  kLeaseLost,
+  kMoves
+};
 
 class ResidentBox : public LetterBox, public std::enable_shared_from_this<ResidentBox> {
  public:
@@ -97,6 +107,7 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   void MarkStopAwaited() { stop_awaited_ = true; }
   Ending ending() const { return ending_; }
   bool may_return() const { return ending_ >= Ending::kFailed; }
+  bool is_lost() const { return ending_ >= Ending::kRestartsFailed; }
   // A supervisor also stops the actors of a stopping member, in order to start them elsewhere.
   bool has_unsubscribed() const { return ending_ == Ending::kOnPurpose && !runtime_->member_stops; }
   void SetEnding(Ending ending) { ending_ = ending; }

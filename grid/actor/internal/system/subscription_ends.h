@@ -69,8 +69,7 @@ class SubscriptionEnds final : public std::enable_shared_from_this<SubscriptionE
   // The actor does not move after all: it is stopped on purpose, or had ended already.
   void CancelMove(const Resident& actor);
   // On the strand of the actor.
-  void OnActorEnded(const std::shared_ptr<Resident>& actor, ActorCell& cell,
-                    const absl::Status& why);
+  void OnActorEnded(const std::shared_ptr<Resident>& actor, ActorCell& cell);
   // Releases the name of a subscription whose box has stopped, and then calls `done`.
   void Release(const std::shared_ptr<Resident>& subscription, std::function<void()> done);
 

@@ -2,7 +2,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <functional>
+#include <map>
 #include <stdexcept>
+#include <string>
+#include <vector>
 
 #include "grid/actor/internal/host/actor_cell.h"
 #include "tests/unit/actor/actor_kit.h"
@@ -355,6 +359,60 @@ TEST_F(ActorLeaseTest, Lost_StopsAnExclusiveHolder_WithAborted) {
   EXPECT_EQ(stopped_.at(0), why_);
   EXPECT_EQ(current.code(), absl::StatusCode::kAborted);
   EXPECT_EQ(counters().leases_lost, 1u);
+}
+
+TEST_F(ActorLeaseTest, TheFirstReasonOfAnEndingCounts) {
+  using internal::Ending;
+  struct Row {
+    std::vector<std::string> events;
+    Ending ending;
+    bool publishers_wait, revived;
+  };
+  const Row rows[] = {{{"stop"}, Ending::kOnPurpose, false, false},
+                      {{"stop itself"}, Ending::kOnPurpose, false, false},
+                      {{"stop", "lose lease"}, Ending::kOnPurpose, false, false},
+                      {{"move", "stop itself"}, Ending::kOnPurpose, false, false},
+                      {{"move"}, Ending::kMoves, true, true},
+                      {{"move", "lose lease"}, Ending::kMoves, true, true},
+                      {{"throw", "run", "throw"}, Ending::kFailed, true, false},
+                      {{"abort"}, Ending::kFailed, true, false},
+                      {{"break factory", "throw"}, Ending::kRestartsFailed, true, true},
+                      {{"lose lease"}, Ending::kLeaseLost, true, true},
+                      {{"lose lease", "stop"}, Ending::kLeaseLost, true, true}};
+  for (const Row& row : rows) {
+    SCOPED_TRACE(::testing::PrintToString(row.events));
+    bool broken = false;
+    std::vector<Outcome> thrown;
+    ActorOptions options;
+    options.max_restarts = 1;
+    const auto cell = Make(options, ActorFactory([&]() -> absl::StatusOr<std::unique_ptr<Actor>> {
+                             if (broken) return absl::UnavailableError("no more");
+                             auto actor = std::make_unique<TestActor>();
+                             Equip(*actor);
+                             return actor;
+                           }));
+    ended_ = 0;
+    ASSERT_TRUE(StartWithLease(*cell).ok());
+    const auto move = [&] {
+      cell->NoteEnding(Ending::kMoves);
+      cell->Retire();
+    };
+    const std::map<std::string, std::function<void()>> events = {
+        {"stop", [&] { cell->Stop(StopMode::kAfterQueue); }},
+        {"stop itself", [&] { cell->StopSelf(StopMode::kAfterCurrent); }},
+        {"move", move},
+        {"lose lease", [&] { cell->LoseLease(absl::UnavailableError("down")); }},
+        {"abort", [&] { cell->StopBecause(StopMode::kAfterCurrent, absl::AbortedError("own")); }},
+        {"throw", [&] { thrown.push_back(Tell(*cell, "throw")); }},
+        {"break factory", [&] { broken = true; }},
+        {"run", [&] { Run(); }}};
+    for (const std::string& event : row.events) events.at(event)();
+    Run();
+    EXPECT_EQ(ended_, 1);
+    EXPECT_EQ(cell->ending(), row.ending);
+    EXPECT_EQ(cell->may_return(), row.publishers_wait);
+    EXPECT_EQ(cell->is_lost(), row.revived);
+  }
 }
 
 // As in a process that was stopped for a while: the time has passed, and nothing has told it.
