@@ -34,7 +34,7 @@ uint64_t TrailingStreams::Add(const std::string& route, const Stream& stream, Ca
     Trailing victim = std::move(of.streams.extract(ChooseVictim(of, now)).mapped());
     Deduct(of.bytes, victim.bytes);
     due.push_back(std::move(victim.cancel));
-    // Take only one stream from a slow route, because the others may be nearly done.
+    // Cancel only one stream of a slow route, because the others may be nearly done.
     if (now < of.slow_until && of.bytes <= limits_.max_buffered_bytes / 4) break;
   }
   return added_;

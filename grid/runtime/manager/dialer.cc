@@ -345,7 +345,7 @@ void Dialer::Attempt() {
   const bool connected = peer_.state() == ConnectionState::kConnected;
   if (purpose_ == Purpose::kConnect && connected) {
     if (!peer_.SeeksSuccessor()) return unreachable_.Set(false);
-    // Look again soon, because an event at the end of ordered calls would cost each of them.
+    // Poll until the ordered calls have ended, because a notification would slow down every such call.
     if (peer_.HasOrderedCalls())
       return timer_.Set(context_.clock->Now() +
                         Duration(context_.options.timeouts.redial_min) / 16);

@@ -148,7 +148,7 @@ class ActorCell final : public ResidentBox {
   void OnException(std::string_view where, const std::exception_ptr& thrown);
   // The same for the handler of `letter`, which gets its response.
   void OnHandlerException(Letter& letter, const std::exception_ptr& thrown);
-  // As OnException, for a start. Returns its outcome.
+  // Logs an exception of the factory or of OnStart, and returns the error that fails the start.
   absl::Status StartError(std::string_view where, const std::exception_ptr& thrown);
 
   // The stop hook (actor_stop_hook.cc). The first three run on any thread, the others on the strand.

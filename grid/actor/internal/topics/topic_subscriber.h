@@ -78,7 +78,7 @@ struct TopicSubscriber {
 
   // These are about the first message of the queue.
   Attempts attempts = {};
-  TimePoint progress = {}, deadline = {};         // `progress`: when it became the first
+  TimePoint progress = {}, deadline = {};         // `progress`: when it reached the front
   Outbox::Ticket ticket = {};                     // while it is set, nothing is sent
   std::unique_ptr<RoomQueues::Place> place = {};  // set once the message has had to wait for room
   uint64_t waits = 0;                             // the number of the current wait
