@@ -42,6 +42,9 @@ grid_gtest(core_scenario_tests CORE SHARDS 2 TIMEOUT 2400 SOURCES ${core_sources
 grid_join(scenario_sources scenario_actors "tests/scenario/(actors|topics)/")
 grid_join(scenario_sources scenario_cluster)
 grid_gtest(scenario_tests SHARDS 4 TIMEOUT 2400 SAMPLE 5 SOURCES ${scenario_sources} LABELS scenario)
+foreach(target core_unit_tests core_scenario_tests scenario_tests)
+  target_link_libraries(${target} PRIVATE grid_conformance)
+endforeach()
 # Sanitized programs run with fixed addresses, so their two runs would prove nothing.
 if(NOT GRID_SANITIZE)
   add_test(NAME digest_test COMMAND nice "${PROJECT_SOURCE_DIR}/tools/dev/digests" --twice $<TARGET_FILE:scenario_tests> 2)

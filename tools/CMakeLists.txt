@@ -2,7 +2,10 @@
 grid_glob(common_sources common/*.cc)
 grid_library(grid_tools SOURCES ${common_sources} LINK grid_admin grid_http Boost::json CLI11::CLI11 ${grid_yaml})
 
-grid_program(gridnode SOURCES gridnode/main.cc LINK grid_tools)
+# The handlers that gridctl conformance tests. The tests of the core serve them too.
+grid_library(grid_conformance SOURCES conformance/conformance.cc LINK grid_usage)
+
+grid_program(gridnode SOURCES gridnode/main.cc LINK grid_conformance grid_tools)
 grid_plugin_host(gridnode)
 
 # All of gridctl but main.cc is a library, which tests and fuzzers link.

@@ -6,7 +6,7 @@ from programs import free_address, gridnode
 
 @pytest.fixture(scope="session")
 def server():
-    """The address of a C++ member, with the handlers of handlers/conformance/conformance.h and the demo's kinds."""
+    """The address of a C++ member, with the handlers of tools/conformance/conformance.h and the demo's kinds."""
     address = free_address()
     with gridnode(address, "--kinds", "demo"):
         yield address

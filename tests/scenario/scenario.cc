@@ -7,8 +7,8 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "handlers/conformance/conformance.h"
 #include "tests/scenario/leak_checks.h"
+#include "tools/conformance/conformance.h"
 
 namespace grid {
 namespace {

@@ -29,7 +29,7 @@ using std::chrono::seconds;
 using RawReply = absl::StatusOr<Buffer>;
 using ReplyProbe = testing::Probe<RawReply>;
 
-// The conformance service's (handlers/conformance/conformance.h).
+// The conformance service's (tools/conformance/conformance.h).
 inline constexpr HandlerId kEcho{78};
 inline constexpr HandlerId kError{1};
 inline constexpr HandlerId kSubrouted{2};

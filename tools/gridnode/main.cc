@@ -18,9 +18,9 @@
 #include "grid/plugin.h"
 #include "grid/settings.h"
 #include "grid/sleep.h"
-#include "handlers/conformance/conformance.h"
 #include "tools/common/compression_flag.h"
 #include "tools/common/demo_kinds.h"
+#include "tools/conformance/conformance.h"
 
 namespace grid::tools {
 namespace {

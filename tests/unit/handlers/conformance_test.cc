@@ -1,4 +1,4 @@
-#include "handlers/conformance/conformance.h"
+#include "tools/conformance/conformance.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-// The conformance battery: what a peer that hosts the conformance service (handlers/conformance)
+// The conformance battery: what a peer that hosts the conformance service (tools/conformance)
 // must do.
 //
 // Run by gridctl and by tests, against any implementation. Runs on one thread of the caller's:

@@ -1,7 +1,7 @@
 // Single requests: sizes, nil and empty, errors, subroutes, deadlines.
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "handlers/conformance/echo_map.h"
+#include "tools/conformance/echo_map.h"
 #include "tools/gridctl/battery/battery_case.h"
 
 namespace grid::tools::battery {

@@ -20,8 +20,8 @@
 // | 17 | stream, no input, out 1 | sends `nil`, `empty` or `len=<n>` for its initial payload |
 //
 // 60 is never registered. Each registration counts for its own handlers 13 and 14.
-#ifndef GRID_HANDLERS_CONFORMANCE_CONFORMANCE_H_
-#define GRID_HANDLERS_CONFORMANCE_CONFORMANCE_H_
+#ifndef GRID_TOOLS_CONFORMANCE_CONFORMANCE_H_
+#define GRID_TOOLS_CONFORMANCE_CONFORMANCE_H_
 
 #include <boost/asio/awaitable.hpp>
 #include <chrono>
@@ -46,4 +46,4 @@ absl::Status RegisterConformanceHandlers(Registrar& registrar, ConformanceOption
 
 }  // namespace grid
 
-#endif  // GRID_HANDLERS_CONFORMANCE_CONFORMANCE_H_
+#endif  // GRID_TOOLS_CONFORMANCE_CONFORMANCE_H_

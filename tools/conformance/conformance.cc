@@ -1,4 +1,4 @@
-#include "handlers/conformance/conformance.h"
+#include "tools/conformance/conformance.h"
 
 #include <atomic>
 #include <boost/asio/bind_cancellation_slot.hpp>
@@ -18,7 +18,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "handlers/conformance/echo_map.h"
+#include "tools/conformance/echo_map.h"
 
 namespace grid {
 namespace {

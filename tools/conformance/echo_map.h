@@ -1,7 +1,7 @@
 // The conformance service's typed handler: the map with an entry "added" more; a nil map counts as
 // empty.
-#ifndef GRID_HANDLERS_CONFORMANCE_ECHO_MAP_H_
-#define GRID_HANDLERS_CONFORMANCE_ECHO_MAP_H_
+#ifndef GRID_TOOLS_CONFORMANCE_ECHO_MAP_H_
+#define GRID_TOOLS_CONFORMANCE_ECHO_MAP_H_
 
 #include <optional>
 
@@ -15,4 +15,4 @@ inline constexpr SingleHandler<std::optional<StringMap>, StringMap> kEchoMap{Han
 
 }  // namespace grid
 
-#endif  // GRID_HANDLERS_CONFORMANCE_ECHO_MAP_H_
+#endif  // GRID_TOOLS_CONFORMANCE_ECHO_MAP_H_
