@@ -41,6 +41,16 @@ class InstalledHeadersTest(unittest.TestCase):
             for name in re.findall(r'^\s*#\s*include\s*"(?!absl/)(.+?)"', header.read_text(), re.M):
                 self.assertTrue((header.parent / name).is_file(), f"{header} does not find {name}")
 
+    def test_the_list_has_only_documented_headers_and_their_includes(self) -> None:
+        path = r"(?:grid|handlers|serialization)/[\w/]+\.h"
+        pending = re.findall(path, (ROOT / "grid/docs/headers.md").read_text())
+        reached = set()
+        while pending:
+            if (header := pending.pop()) not in reached:
+                reached.add(header)
+                pending += re.findall(f'^#include "({path})"', (ROOT / header).read_text(), re.M)
+        self.assertCountEqual(re.findall(r"^\w.*", (ROOT / LIST).read_text(), re.M), reached)
+
     def test_missing_header_is_an_error(self) -> None:
         self.install(self.tree("grid/a.h", {}), error="grid/a.h does not exist")
 
