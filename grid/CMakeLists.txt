@@ -6,7 +6,7 @@ if(GRID_SANITIZE MATCHES "address")
 endif()
 
 grid_glob(sources *.cc)
-list(FILTER sources EXCLUDE REGEX "/grid/(testing/|python/native/|http/|http_calls|json/|admin[./]|settings[./]|plugin[./])")
+list(FILTER sources EXCLUDE REGEX "/grid/(testing|python/native|http|json|admin)/")
 # An optional package has one source that uses it, and one that takes its place.
 if(CppJwt_FOUND)
   list(FILTER sources EXCLUDE REGEX "/jwt_without_cpp_jwt\\.cc$")
@@ -15,9 +15,7 @@ else()
 endif()
 
 # A program that uses only a Manager links nothing of what stands on it.
-grid_glob(cluster_sources actor/*.cc directory/*.cc discovery/*.cc membership/*.cc node/*.cc node*.cc)
-list(REMOVE_DUPLICATES cluster_sources)
-list(FILTER cluster_sources EXCLUDE REGEX "/grid/(admin|settings)/")
+grid_glob(cluster_sources actor/*.cc directory/*.cc discovery/*.cc membership/*.cc node/*.cc)
 list(REMOVE_ITEM sources ${cluster_sources})
 
 # The core is three large units. Each further one would instantiate and optimize much of Asio, abseil and
@@ -93,13 +91,12 @@ endif()
 
 # grid::admin: grid/admin.h, grid/plugin.h, and grid/settings.h where its packages are there.
 grid_glob(admin_sources admin/*.cc)
-list(APPEND admin_sources admin.cc plugin.cc settings.cc)
 if(NOT grid_has_programs)
-  list(FILTER admin_sources EXCLUDE REGEX "/admin/settings/|^settings\\.cc$")
+  list(FILTER admin_sources EXCLUDE REGEX "/admin/settings/")
 endif()
 # The settings are apart, so that a program without them needs no yaml-cpp.
 if(grid_has_programs)
-  grid_join(admin_sources settings "grid/(admin/)?settings")
+  grid_join(admin_sources settings grid/admin/settings/)
   grid_cold_unit(settings)
 endif()
 grid_join(admin_sources admin)
@@ -135,14 +132,13 @@ grid_precompile(grid_admin library)
 
 # grid::http: grid/http_calls.h, and the conversion of JSON, which gridctl uses too.
 grid_glob(http_sources http/*.cc json/*.cc)
-list(APPEND http_sources http_calls.cc)
 if(Protobuf_FOUND)
   list(FILTER http_sources EXCLUDE REGEX "/protobuf_json_without_protobuf\\.cc$")
 else()
   list(FILTER http_sources EXCLUDE REGEX "/protobuf_json\\.cc$")
 endif()
 # The conversion is apart, so that gridctl does not link the gateway.
-grid_join(http_sources http grid/http)
+grid_join(http_sources http grid/http/)
 grid_library(grid_http SOURCES ${http_sources} LINK grid)
 add_library(grid::http ALIAS grid_http)
 grid_position_independent(grid_http)

@@ -2,16 +2,16 @@
 # settings, or report. They are compiled with -O1, which takes a fifth less time. A source that is not named here
 # is fully optimized.
 set(grid_cold_code
-    grid/authenticator
+    grid/rpc/authenticator
     grid/base/env_file
     grid/base/percent_encoding
     grid/base/read_file
     grid/base/standard_error_log
     grid/base/text_cursor
     grid/base/text_file
-    grid/beast_accept
-    grid/jwt_authenticator
-    grid/metrics
+    grid/rpc/beast_accept
+    grid/rpc/jwt_authenticator
+    grid/rpc/metrics
     grid/runtime/manager/acceptor
     grid/runtime/manager/build_flags
     grid/runtime/manager/check_options
@@ -29,9 +29,9 @@ set(grid_cold_code
     grid/runtime/access/settings_watch
     grid/runtime/link/call_list
     grid/runtime/link/stats_sum
-    grid/serve
-    grid/shared_listener
-    grid/stats
+    grid/rpc/serve
+    grid/rpc/shared_listener
+    grid/rpc/stats
     grid/transport/adopter
     grid/transport/beast_network
     grid/transport/certificate_checks

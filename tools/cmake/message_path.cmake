@@ -31,7 +31,7 @@ if(GRID_UNITE)
     handlers/context.cc
     handlers/handler_table.cc
     handlers/stream.cc
-    grid/connection.cc
+    grid/rpc/connection.cc
     grid/runtime/manager/peer_calls.cc
     grid/mux/*.cc
     grid/runtime/scheduler/batch_meter.cc
