@@ -17,7 +17,7 @@
 
 #include "grid/base/clock.h"
 #include "grid/base/durations.h"
-#include "grid/node/member_report.h"
+#include "grid/node/reports/member_report.h"
 
 namespace grid::admin {
 

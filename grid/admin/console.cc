@@ -26,8 +26,8 @@
 #include "grid/admin/report/traced_calls.h"
 #include "grid/base/error_kind.h"
 #include "grid/base/escape.h"
-#include "grid/node/call_trace.h"
-#include "grid/node/cluster_service.h"
+#include "grid/node/reports/call_trace.h"
+#include "grid/node/reports/cluster_service.h"
 
 namespace grid::admin {
 namespace {

@@ -17,8 +17,8 @@
 #include "grid/admin/subject.h"
 #include "grid/base/clock.h"
 #include "grid/directory/directory.h"
-#include "grid/node/call_trace.h"
-#include "grid/node/member_report.h"
+#include "grid/node/reports/call_trace.h"
+#include "grid/node/reports/member_report.h"
 
 namespace grid::admin {
 

@@ -21,7 +21,7 @@
 #include <vector>
 
 #include "grid/base/log.h"
-#include "grid/node/member_report.h"
+#include "grid/node/reports/member_report.h"
 #include "handlers/internal/reserved_ids.h"
 #include "handlers/single_handler.h"
 

@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "grid/base/clock.h"
-#include "grid/node/member_report.h"
+#include "grid/node/reports/member_report.h"
 
 namespace grid::admin {
 

@@ -12,7 +12,7 @@
 #include "grid/manager.h"
 #include "grid/metrics.h"
 #include "grid/node.h"
-#include "grid/node/member_report.h"
+#include "grid/node/reports/member_report.h"
 
 namespace grid::admin {
 

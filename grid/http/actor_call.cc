@@ -7,7 +7,7 @@
 #include "grid/http/gateway.h"
 #include "grid/http/http_error.h"
 #include "grid/node.h"
-#include "grid/node/offered_handlers.h"
+#include "grid/node/reports/offered_handlers.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/sleep.h"
 #include "handlers/delivery.h"

@@ -3,7 +3,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/http/http_error.h"
-#include "grid/node/offered_handlers.h"
+#include "grid/node/reports/offered_handlers.h"
 #include "grid/run_on_worker.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/delivery.h"

@@ -23,7 +23,7 @@
 #include "grid/actor/member_drain.h"
 #include "grid/directory/directory_options.h"
 #include "grid/manager.h"
-#include "grid/node/cluster_membership.h"
+#include "grid/node/members/cluster_membership.h"
 #include "grid/node_options.h"
 #include "grid/node_stats.h"
 

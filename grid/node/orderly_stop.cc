@@ -20,7 +20,7 @@
 #include "grid/actor/kind_host.h"
 #include "grid/actor/placement.h"
 #include "grid/directory/directory_server.h"
-#include "grid/node/cluster_discovery.h"
+#include "grid/node/members/cluster_discovery.h"
 #include "grid/node/subscriber_moves.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/internal/status_in.h"

@@ -23,8 +23,8 @@
 #include "grid/directory/internal/election/following_backend.h"
 #include "grid/directory/internal/peer_access.h"
 #include "grid/membership/internal/directory_member.h"
-#include "grid/node/directory_choice.h"
-#include "grid/node/manager_options.h"
+#include "grid/node/options/directory_choice.h"
+#include "grid/node/options/manager_options.h"
 
 namespace grid::tools {
 namespace {

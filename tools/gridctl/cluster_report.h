@@ -3,8 +3,8 @@
 #define GRID_TOOLS_GRIDCTL_CLUSTER_REPORT_H_
 
 #include "absl/functional/function_ref.h"
-#include "grid/node/cluster_service.h"
-#include "grid/node/member_report.h"
+#include "grid/node/reports/cluster_service.h"
+#include "grid/node/reports/member_report.h"
 #include "tools/gridctl/client.h"
 
 namespace grid::tools {

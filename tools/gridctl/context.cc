@@ -21,7 +21,7 @@
 #include "grid/admin/settings/command_line.h"
 #include "grid/base/env_file.h"
 #include "grid/base/text_file.h"
-#include "grid/node/manager_options.h"
+#include "grid/node/options/manager_options.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"

@@ -13,7 +13,7 @@
 #include "grid/admin/report/stats_format.h"
 #include "grid/admin/report/text_table.h"
 #include "grid/base/text_cursor.h"
-#include "grid/node/offered_handlers.h"
+#include "grid/node/reports/offered_handlers.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"
 

@@ -13,7 +13,7 @@
 #include "absl/status/statusor.h"
 #include "grid/connection.h"
 #include "grid/json/json_converter.h"
-#include "grid/node/offered_handlers.h"
+#include "grid/node/reports/offered_handlers.h"
 
 namespace grid::tools {
 

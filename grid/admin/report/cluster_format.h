@@ -5,7 +5,7 @@
 #include <boost/json/array.hpp>
 #include <string>
 
-#include "grid/node/cluster_service.h"
+#include "grid/node/reports/cluster_service.h"
 
 namespace grid::admin {
 

@@ -25,8 +25,8 @@
 #include "grid/base/escape.h"
 #include "grid/base/text_cursor.h"
 #include "grid/directory/internal/incarnation.h"
-#include "grid/node/compared_settings.h"
-#include "grid/node/load_report.h"
+#include "grid/node/options/compared_settings.h"
+#include "grid/node/reports/load_report.h"
 #include "grid/runtime/access/certificate_expiry.h"
 
 namespace grid::admin {

@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "grid/base/clock.h"
-#include "grid/node/cluster_service.h"
-#include "grid/node/member_report.h"
+#include "grid/node/reports/cluster_service.h"
+#include "grid/node/reports/member_report.h"
 
 namespace grid::admin {
 

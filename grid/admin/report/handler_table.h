@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "grid/node/member_report.h"
+#include "grid/node/reports/member_report.h"
 #include "grid/stats.h"
 
 namespace grid::admin {

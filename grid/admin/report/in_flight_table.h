@@ -5,7 +5,7 @@
 #include <boost/json/object.hpp>
 #include <string>
 
-#include "grid/node/member_report.h"
+#include "grid/node/reports/member_report.h"
 
 namespace grid::admin {
 

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "grid/base/clock.h"
-#include "grid/node/call_trace.h"
+#include "grid/node/reports/call_trace.h"
 
 namespace grid::admin {
 

@@ -10,7 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "grid/node/call_trace.h"
+#include "grid/node/reports/call_trace.h"
 
 namespace grid::admin {
 

@@ -5,7 +5,7 @@
 #include <boost/json/object.hpp>
 #include <string>
 
-#include "grid/node/call_trace.h"
+#include "grid/node/reports/call_trace.h"
 
 namespace grid::admin {
 

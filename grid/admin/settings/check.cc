@@ -8,7 +8,7 @@
 #include "grid/admin/report/text_table.h"
 #include "grid/authenticator.h"
 #include "grid/base/host_url.h"
-#include "grid/node/manager_options.h"
+#include "grid/node/options/manager_options.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/transport/listener.h"
 #include "handlers/internal/user_code.h"

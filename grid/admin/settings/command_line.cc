@@ -16,7 +16,7 @@
 #include "grid/admin/settings/suggestion.h"
 #include "grid/base/escape.h"
 #include "grid/base/host_url.h"
-#include "grid/node/manager_options.h"
+#include "grid/node/options/manager_options.h"
 #include "grid/version.h"
 
 namespace grid::admin {

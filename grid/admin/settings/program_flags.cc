@@ -22,7 +22,7 @@
 #include "grid/admin/settings/one_of.h"
 #include "grid/admin/settings/yaml_config.h"
 #include "grid/base/text_file.h"
-#include "grid/node/manager_options.h"
+#include "grid/node/options/manager_options.h"
 
 namespace grid::admin {
 namespace {

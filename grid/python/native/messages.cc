@@ -4,7 +4,7 @@
 #include <set>
 
 #include "grid/actor/placement.h"
-#include "grid/node/offered_handlers.h"
+#include "grid/node/reports/offered_handlers.h"
 
 namespace grid {
 namespace python {

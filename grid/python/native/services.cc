@@ -7,8 +7,8 @@
 #include "absl/strings/str_replace.h"
 #include "grid/base/text_file.h"
 #include "grid/directory/etcd_state_store.h"
-#include "grid/node/directory_choice.h"
-#include "grid/node/node_files.h"
+#include "grid/node/options/directory_choice.h"
+#include "grid/node/options/node_files.h"
 
 namespace grid::python {
 

@@ -15,7 +15,7 @@
 #include "grid/authorization.h"
 #include "grid/http/conversion_queue.h"
 #include "grid/manager.h"
-#include "grid/node/offered_handlers.h"
+#include "grid/node/reports/offered_handlers.h"
 #include "grid/testing/capture_log.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"

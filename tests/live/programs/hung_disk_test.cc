@@ -5,7 +5,7 @@
 
 #include "grid/admin.h"
 #include "grid/node.h"
-#include "grid/node/member_report.h"
+#include "grid/node/reports/member_report.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/io/loop_runner.h"
 #include "grid/runtime/manager/manager_core.h"

@@ -2,7 +2,7 @@
 #include <filesystem>
 #include <tuple>
 
-#include "grid/node/discovery_protocol.h"
+#include "grid/node/members/discovery_protocol.h"
 #include "grid/settings.h"
 #include "grid/testing/capture_log.h"
 #include "tests/live/test_certificates.h"

@@ -6,7 +6,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_replace.h"
 #include "grid/admin/settings/check.h"
-#include "grid/node/manager_options.h"
+#include "grid/node/options/manager_options.h"
 #include "grid/runtime/access/credentials.h"
 #include "tests/live/tools_fixture.h"
 

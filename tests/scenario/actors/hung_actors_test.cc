@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "grid/actor/coroutine_actor.h"
-#include "grid/node/directory_choice.h"
-#include "grid/node/member_report.h"
 #include "grid/node/node_parts.h"
+#include "grid/node/options/directory_choice.h"
+#include "grid/node/reports/member_report.h"
 #include "grid/sleep.h"
 #include "grid/testing/capture_log.h"
 #include "grid/testing/cluster.h"

@@ -13,7 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/kind_factory.h"
 #include "grid/directory/state_store.h"
-#include "grid/node/member_report.h"
+#include "grid/node/reports/member_report.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/seeds.h"
 #include "grid/testing/simulation.h"

@@ -10,7 +10,7 @@
 
 #include "grid/authorization.h"
 #include "grid/base/text_cursor.h"
-#include "grid/node/compared_settings.h"
+#include "grid/node/options/compared_settings.h"
 #include "grid/testing/simulation.h"
 
 namespace grid::compared_settings_test {

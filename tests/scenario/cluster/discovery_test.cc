@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "grid/node/member_report.h"
+#include "grid/node/reports/member_report.h"
 #include "grid/testing/simulation.h"
 #include "tests/scenario/checked_simulation.h"
 

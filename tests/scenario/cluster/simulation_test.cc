@@ -16,7 +16,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/kind_factory.h"
 #include "grid/directory/state_store.h"
-#include "grid/node/member_report.h"
+#include "grid/node/reports/member_report.h"
 #include "tests/sanitized.h"
 #include "tests/scenario/checked_simulation.h"
 #include "tests/scenario/run_seeds.h"

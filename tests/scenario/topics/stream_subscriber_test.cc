@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "grid/node/cluster_service.h"
+#include "grid/node/reports/cluster_service.h"
 #include "tests/scenario/topics/fleet.h"
 
 namespace grid::fleet {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "grid/actor/internal/topic_filter.h"
-#include "grid/node/cluster_service.h"
+#include "grid/node/reports/cluster_service.h"
 #include "tests/scenario/topics/fleet.h"
 
 namespace grid::fleet {

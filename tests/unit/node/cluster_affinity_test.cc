@@ -1,4 +1,4 @@
-#include "grid/node/cluster_affinity.h"
+#include "grid/node/members/cluster_affinity.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "grid/node/directory_choice.h"
+#include "grid/node/options/directory_choice.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

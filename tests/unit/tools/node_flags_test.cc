@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "grid/manager.h"
-#include "grid/node/manager_options.h"
+#include "grid/node/options/manager_options.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "serialization/extensions.h"
 

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/admin/report/text_table.h"
-#include "grid/node/connection_service.h"
+#include "grid/node/reports/connection_service.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/operate.h"

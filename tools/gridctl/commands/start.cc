@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/placement.h"
 #include "grid/base/host_url.h"
-#include "grid/node/manager_options.h"
+#include "grid/node/options/manager_options.h"
 #include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"

@@ -15,7 +15,7 @@
 #include "grid/actor/member_drain.h"
 #include "grid/admin/settings/command_line.h"
 #include "grid/admin/settings/duration_option.h"
-#include "grid/node/manager_options.h"
+#include "grid/node/options/manager_options.h"
 #include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/operate.h"

@@ -8,7 +8,7 @@
 #include "grid/actor/internal/topic_filter.h"
 #include "grid/admin/report/json_text.h"
 #include "grid/admin/settings/command_line.h"
-#include "grid/node/cluster_service.h"
+#include "grid/node/reports/cluster_service.h"
 #include "tools/common/any_message.h"
 #include "tools/gridctl/client.h"
 #include "tools/gridctl/command.h"

@@ -9,7 +9,7 @@
 #include "grid/admin/report/span_output.h"
 #include "grid/admin/report/traced_calls.h"
 #include "grid/admin/settings/command_line.h"
-#include "grid/node/call_trace.h"
+#include "grid/node/reports/call_trace.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/offered.h"
