@@ -7,8 +7,8 @@
 #include <variant>
 
 #include "fuzz/typed_input.h"
-#include "grid/directory/directory_server.h"
 #include "grid/directory/internal/hosted_protocol.h"
+#include "grid/directory/internal/server/directory_server.h"
 #include "grid/testing/virtual_clock.h"
 #include "handlers/handler_table.h"
 

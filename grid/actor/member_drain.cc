@@ -4,8 +4,8 @@
 #include <string>
 
 #include "absl/base/thread_annotations.h"
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/supervise/start_protocol.h"
-#include "grid/actor/kind_host.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/interceptor_chain.h"
 

@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
-#include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/directory/internal/etcd/etcd_backend.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
 

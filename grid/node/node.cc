@@ -17,9 +17,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_host.h"
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/internal/topic_filter.h"
-#include "grid/actor/kind_host.h"
 #include "grid/base/host_url.h"
 #include "grid/discovery/internal/seeds.h"
 #include "grid/loop/io_strand.h"

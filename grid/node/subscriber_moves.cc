@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/system/system_core.h"
-#include "grid/actor/kind_host.h"
 #include "grid/actor/placement.h"
 #include "handlers/delivery.h"
 

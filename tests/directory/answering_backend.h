@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "grid/directory/directory_backend.h"
+#include "grid/directory/internal/directory_backend.h"
 
 namespace grid {
 

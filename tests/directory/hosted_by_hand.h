@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "grid/directory/directory_client.h"
-#include "grid/directory/hosted_directory.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/directory/internal/client/hosted_backend.h"
+#include "grid/directory/internal/hosted_directory.h"
 #include "grid/manager.h"
 
 namespace grid {

@@ -12,11 +12,11 @@
 #include "grid/base/clock.h"
 #include "grid/base/host_url.h"
 #include "grid/directory/directory.h"
-#include "grid/directory/directory_client.h"
 #include "grid/directory/directory_options.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/directory/internal/server/local_backend.h"
+#include "grid/directory/internal/server/registry.h"
 #include "grid/directory/internal/server/registry_host.h"
-#include "grid/directory/registry.h"
 
 namespace grid {
 

@@ -14,7 +14,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/clock.h"
-#include "grid/directory/directory_backend.h"
+#include "grid/directory/internal/directory_backend.h"
 
 namespace grid::internal {
 

@@ -12,7 +12,7 @@
 #include "absl/strings/strip.h"
 #include "grid/base/host_url.h"
 #include "grid/base/read_file.h"
-#include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/node/options/manager_options.h"
 
 namespace grid::internal {

@@ -10,7 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "grid/directory/etcd_directory.h"
-#include "grid/directory/hosted_directory.h"
+#include "grid/directory/internal/hosted_directory.h"
 #include "grid/manager.h"
 #include "grid/node_options.h"
 

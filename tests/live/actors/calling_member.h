@@ -17,9 +17,9 @@
 
 #include "grid/actor/actor_system.h"
 #include "grid/actor/internal/isolated/process_runner.h"
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/isolated_processes.h"
-#include "grid/actor/kind_host.h"
 #include "grid/manager.h"
 #include "tests/directory/hosted_by_hand.h"
 #include "tests/live/embedding_kit.h"

@@ -12,10 +12,10 @@
 #include <vector>
 
 #include "grid/actor/actor_system.h"
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/supervise/patrol.h"
 #include "grid/actor/internal/supervise/starter_access.h"
 #include "grid/actor/internal/system/system_core.h"
-#include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/actor/producer.h"
 #include "tests/directory/hosted_by_hand.h"

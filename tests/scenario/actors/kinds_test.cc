@@ -7,8 +7,8 @@
 #include <utility>
 #include <vector>
 
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/supervise/starter_access.h"
-#include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/testing/cluster.h"
 #include "grid/testing/probe.h"

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/system/system_core.h"
-#include "grid/actor/kind_host.h"
 #include "grid/actor/publisher.h"
 #include "grid/sleep.h"
 #include "grid/testing/probe.h"

@@ -1,8 +1,8 @@
 // Members that others ask to drain.
 #include <gtest/gtest.h>
 
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/supervise/start_protocol.h"
-#include "grid/actor/kind_host.h"
 #include "handlers/delivery.h"
 #include "tests/scenario/actors/actor_mesh.h"
 

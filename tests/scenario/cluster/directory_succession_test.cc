@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/directory/internal/hosted_protocol.h"
 #include "tests/directory/hosted_by_hand.h"
 #include "tests/directory/hosted_world.h"

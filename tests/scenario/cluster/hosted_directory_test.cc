@@ -4,7 +4,7 @@
 #include <functional>
 #include <map>
 
-#include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/directory/internal/client/hosted_backend.h"
 #include "grid/directory/internal/client/reregistration.h"
 #include "grid/directory/internal/election/election_rounds.h"

@@ -25,8 +25,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/supervise/patrol.h"
-#include "grid/actor/kind_host.h"
 #include "grid/actor/publisher.h"
 #include "grid/sleep.h"
 #include "grid/testing/simulation.h"

@@ -18,7 +18,7 @@
 
 #include "grid/actor/actor.h"
 #include "grid/actor/actor_metrics.h"
-#include "grid/actor/actor_runtime.h"
+#include "grid/actor/internal/actor_runtime.h"
 #include "grid/actor/internal/host/actor_cell.h"
 #include "grid/actor/letter.h"
 #include "grid/testing/capture_log.h"

@@ -13,10 +13,10 @@
 #include <utility>
 #include <vector>
 
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/supervise/member_caller.h"
 #include "grid/actor/internal/supervise/patrol.h"
 #include "grid/actor/internal/supervise/starter_access.h"
-#include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/testing/probe.h"

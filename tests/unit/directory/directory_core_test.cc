@@ -5,7 +5,7 @@
 #include <memory>
 #include <utility>
 
-#include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/directory/internal/name_holder.h"
 #include "grid/testing/capture_log.h"
 #include "grid/testing/probe.h"

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/testing/probe.h"
 #include "grid/testing/virtual_clock.h"
 #include "tests/directory/answering_backend.h"

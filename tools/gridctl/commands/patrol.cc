@@ -19,7 +19,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/actor/internal/supervise/patrol.h"
-#include "grid/actor/patrol_plan.h"
+#include "grid/actor/internal/supervise/patrol_plan.h"
 #include "grid/admin/settings/command_line.h"
 #include "grid/admin/settings/yaml_scan.h"
 #include "grid/base/read_file.h"

@@ -10,7 +10,7 @@
 
 #include "absl/status/status.h"
 #include "grid/actor/actor_limits.h"
-#include "grid/actor/actor_runtime.h"
+#include "grid/actor/internal/actor_runtime.h"
 #include "grid/actor/internal/host/residents.h"
 #include "grid/actor/internal/send/deliver_header.h"
 #include "handlers/registrar.h"

@@ -22,7 +22,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "grid/actor/actor_options.h"
-#include "grid/actor/actor_runtime.h"
+#include "grid/actor/internal/actor_runtime.h"
 #include "grid/actor/internal/host/mailbox_queue.h"
 #include "grid/actor/internal/send/message_carrier.h"
 #include "grid/actor/letter.h"

@@ -7,8 +7,8 @@
 #include <optional>
 #include <string>
 
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/kind.h"
-#include "grid/actor/kind_host.h"
 #include "grid/actor/placement.h"
 #include "grid/base/clock.h"
 #include "grid/directory/name.h"

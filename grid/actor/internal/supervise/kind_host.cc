@@ -1,4 +1,4 @@
-#include "grid/actor/kind_host.h"
+#include "grid/actor/internal/supervise/kind_host.h"
 
 #include <algorithm>
 #include <atomic>

@@ -8,7 +8,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "grid/actor/patrol_plan.h"
+#include "grid/actor/internal/supervise/patrol_plan.h"
 #include "grid/base/if_alive.h"
 #include "grid/loop/io_strand.h"
 

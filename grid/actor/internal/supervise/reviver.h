@@ -30,7 +30,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "grid/actor/kind_host.h"
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/base/log.h"
 #include "grid/base/log_limit.h"

@@ -9,8 +9,8 @@
 #include <memory>
 
 #include "grid/actor/internal/send/callee_starter.h"
+#include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/supervise/member_caller.h"
-#include "grid/actor/kind_host.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/manager.h"
 #include "grid/membership/internal/published_view.h"

@@ -6,7 +6,7 @@
 #include <chrono>
 #include <string>
 
-#include "grid/actor/actor_runtime.h"
+#include "grid/actor/internal/actor_runtime.h"
 #include "grid/actor/internal/system/resident_index.h"
 #include "grid/base/log_limit.h"
 

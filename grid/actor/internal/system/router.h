@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "grid/actor/actor_runtime.h"
+#include "grid/actor/internal/actor_runtime.h"
 #include "grid/actor/internal/host/residents.h"
 #include "grid/actor/internal/send/message_carrier.h"
 #include "grid/manager.h"

@@ -19,8 +19,8 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/function_ref.h"
-#include "grid/actor/actor_runtime.h"
 #include "grid/actor/actor_system.h"
+#include "grid/actor/internal/actor_runtime.h"
 #include "grid/actor/internal/host/actor_host.h"
 #include "grid/actor/internal/host/actor_threads.h"
 #include "grid/actor/internal/host/delivery_server.h"

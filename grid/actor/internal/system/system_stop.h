@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "grid/actor/actor_runtime.h"
+#include "grid/actor/internal/actor_runtime.h"
 #include "grid/actor/internal/system/resident_index.h"
 
 namespace grid::internal {

@@ -18,7 +18,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "grid/actor/actor_limits.h"
-#include "grid/actor/actor_runtime.h"
+#include "grid/actor/internal/actor_runtime.h"
 #include "grid/actor/internal/host/residents.h"
 #include "grid/base/creation_order.h"
 #include "handlers/registrar.h"

@@ -38,11 +38,11 @@
 #include "grid/base/creation_order.h"
 #include "grid/base/totals.h"
 #include "grid/directory/directory.h"
-#include "grid/directory/directory_backend.h"
 #include "grid/directory/directory_options.h"
 #include "grid/directory/internal/client/confirmation_queue.h"
 #include "grid/directory/internal/client/reregistration.h"
 #include "grid/directory/internal/client/retry_loop.h"
+#include "grid/directory/internal/directory_backend.h"
 #include "grid/loop/io_gate.h"
 #include "grid/loop/retry_timer.h"
 

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "grid/connection.h"
-#include "grid/directory/directory_backend.h"
+#include "grid/directory/internal/directory_backend.h"
 
 namespace grid::internal {
 

@@ -24,7 +24,7 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
-#include "grid/directory/directory_backend.h"
+#include "grid/directory/internal/directory_backend.h"
 #include "grid/loop/loop_timer.h"
 
 namespace grid::internal {

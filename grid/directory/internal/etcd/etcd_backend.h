@@ -20,7 +20,7 @@
 #include <string>
 #include <vector>
 
-#include "grid/directory/directory_backend.h"
+#include "grid/directory/internal/directory_backend.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
 #include "grid/directory/internal/etcd/watched_keys.h"
 

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "grid/directory/directory_backend.h"
+#include "grid/directory/internal/directory_backend.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
 
 namespace grid::internal {

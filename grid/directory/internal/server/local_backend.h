@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "grid/directory/directory_backend.h"
+#include "grid/directory/internal/directory_backend.h"
 #include "grid/directory/internal/server/registry_host.h"
 #include "grid/loop/io_gate.h"
 

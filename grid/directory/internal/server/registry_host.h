@@ -26,8 +26,8 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "grid/base/creation_order.h"
+#include "grid/directory/internal/server/registry.h"
 #include "grid/directory/internal/server/subscription_confirmer.h"
-#include "grid/directory/registry.h"
 #include "grid/loop/alarms.h"
 #include "grid/loop/loop_timer.h"
 

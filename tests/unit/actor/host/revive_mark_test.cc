@@ -9,7 +9,7 @@
 #include "grid/actor/actor_system.h"
 #include "grid/actor/internal/host/actor_host.h"
 #include "grid/actor/internal/system/system_core.h"
-#include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/testing/cluster.h"
 #include "tests/directory/answering_backend.h"
 

@@ -13,7 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/publisher.h"
-#include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/directory/internal/etcd/etcd_backend.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
 #include "grid/loop/alarms.h"

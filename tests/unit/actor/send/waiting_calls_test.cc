@@ -5,8 +5,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/actor_options.h"
-#include "grid/directory/directory_client.h"
-#include "grid/directory/directory_server.h"
+#include "grid/directory/internal/client/directory_client.h"
+#include "grid/directory/internal/server/directory_server.h"
 #include "handlers/handler_table.h"
 #include "tests/unit/actor/recipients_fixture.h"
 

@@ -1,7 +1,7 @@
 // HostedDirectory: a directory that the members run themselves. The elected leader holds the names in
 // memory. Its restart loses no registrations; see DirectoryServer.
-#ifndef GRID_GRID_DIRECTORY_HOSTED_DIRECTORY_H_
-#define GRID_GRID_DIRECTORY_HOSTED_DIRECTORY_H_
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_HOSTED_DIRECTORY_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_HOSTED_DIRECTORY_H_
 
 #include <functional>
 #include <memory>
@@ -12,8 +12,8 @@
 #include "absl/status/statusor.h"
 #include "grid/directory/directory.h"
 #include "grid/directory/directory_options.h"
-#include "grid/directory/directory_server.h"
 #include "grid/directory/internal/election/election.h"
+#include "grid/directory/internal/server/directory_server.h"
 #include "grid/manager.h"
 
 namespace grid::internal {
@@ -40,4 +40,4 @@ absl::StatusOr<HostedDirectory> MakeElectedDirectory(Manager& manager,
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_DIRECTORY_HOSTED_DIRECTORY_H_
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_HOSTED_DIRECTORY_H_

@@ -1,4 +1,4 @@
-#include "grid/directory/directory_server.h"
+#include "grid/directory/internal/server/directory_server.h"
 
 #include <algorithm>
 #include <map>

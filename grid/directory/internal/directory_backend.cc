@@ -1,4 +1,4 @@
-#include "grid/directory/directory_backend.h"
+#include "grid/directory/internal/directory_backend.h"
 
 namespace grid {
 

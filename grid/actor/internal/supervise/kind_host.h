@@ -4,8 +4,8 @@
 // A start finds the Kind by the name, asks its admission filter, and starts the actor in the
 // ActorSystem. Any thread; the ActorSystem must outlive the KindHost. Requests that arrive after
 // its destruction fail with kUnavailable, rejected.
-#ifndef GRID_GRID_ACTOR_KIND_HOST_H_
-#define GRID_GRID_ACTOR_KIND_HOST_H_
+#ifndef GRID_GRID_ACTOR_INTERNAL_SUPERVISE_KIND_HOST_H_
+#define GRID_GRID_ACTOR_INTERNAL_SUPERVISE_KIND_HOST_H_
 
 #include <boost/asio/io_context.hpp>
 #include <chrono>
@@ -77,4 +77,4 @@ class KindHost {
 
 }  // namespace grid
 
-#endif  // GRID_GRID_ACTOR_KIND_HOST_H_
+#endif  // GRID_GRID_ACTOR_INTERNAL_SUPERVISE_KIND_HOST_H_

@@ -2,8 +2,8 @@
 // They are named <path>/0 to <path>/<n-1>; other names under the path are ignored.
 //
 // Pure functions, any thread.
-#ifndef GRID_GRID_ACTOR_PATROL_PLAN_H_
-#define GRID_GRID_ACTOR_PATROL_PLAN_H_
+#ifndef GRID_GRID_ACTOR_INTERNAL_SUPERVISE_PATROL_PLAN_H_
+#define GRID_GRID_ACTOR_INTERNAL_SUPERVISE_PATROL_PLAN_H_
 
 #include <cstddef>
 #include <optional>
@@ -43,4 +43,4 @@ absl::StatusOr<Name> PatrolName(const Path& path);
 
 }  // namespace grid
 
-#endif  // GRID_GRID_ACTOR_PATROL_PLAN_H_
+#endif  // GRID_GRID_ACTOR_INTERNAL_SUPERVISE_PATROL_PLAN_H_

@@ -1,4 +1,4 @@
-#include "grid/directory/registry.h"
+#include "grid/directory/internal/server/registry.h"
 
 #include <algorithm>
 

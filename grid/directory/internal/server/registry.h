@@ -21,8 +21,8 @@
 //   registry.Register({.member = "http://a:1", .incarnation = 1, .request = 1, .name = name}, now);
 //
 // Not thread-safe.
-#ifndef GRID_GRID_DIRECTORY_REGISTRY_H_
-#define GRID_GRID_DIRECTORY_REGISTRY_H_
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_SERVER_REGISTRY_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_SERVER_REGISTRY_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -40,9 +40,9 @@
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
 #include "grid/base/creation_order.h"
-#include "grid/directory/directory_backend.h"
 #include "grid/directory/directory_metrics.h"
 #include "grid/directory/entry.h"
+#include "grid/directory/internal/directory_backend.h"
 #include "grid/directory/selector.h"
 #include "grid/directory/watch_view.h"
 
@@ -221,4 +221,4 @@ class Registry::Watch : public internal::CreationNumber {
 
 }  // namespace grid
 
-#endif  // GRID_GRID_DIRECTORY_REGISTRY_H_
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_SERVER_REGISTRY_H_

@@ -5,8 +5,8 @@
 // that one is lost. After a restart or a move the holders claim their registrations; until all have
 // done so, or a lease has passed, no other name is given out.
 // Any thread.
-#ifndef GRID_GRID_DIRECTORY_DIRECTORY_SERVER_H_
-#define GRID_GRID_DIRECTORY_DIRECTORY_SERVER_H_
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_SERVER_DIRECTORY_SERVER_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_SERVER_DIRECTORY_SERVER_H_
 
 #include <boost/asio/io_context.hpp>
 #include <chrono>
@@ -19,10 +19,10 @@
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
-#include "grid/directory/directory_backend.h"
+#include "grid/directory/internal/directory_backend.h"
 #include "grid/directory/internal/election/election.h"
 #include "grid/directory/internal/election/member_links.h"
-#include "grid/directory/registry.h"
+#include "grid/directory/internal/server/registry.h"
 #include "handlers/registrar.h"
 
 namespace grid {
@@ -98,4 +98,4 @@ class DirectoryServer {
 
 }  // namespace grid
 
-#endif  // GRID_GRID_DIRECTORY_DIRECTORY_SERVER_H_
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_SERVER_DIRECTORY_SERVER_H_

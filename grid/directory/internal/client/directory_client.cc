@@ -1,4 +1,4 @@
-#include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/directory_client.h"
 
 #include <string>
 #include <utility>

@@ -10,8 +10,8 @@
 //   kFailedPrecondition  a newer incarnation of the member has replaced this one
 //   kUnavailable, kDeadlineExceeded, kCancelled: the table was not reached; retried
 //   any other            the answer of the table; not retried
-#ifndef GRID_GRID_DIRECTORY_DIRECTORY_BACKEND_H_
-#define GRID_GRID_DIRECTORY_DIRECTORY_BACKEND_H_
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_DIRECTORY_BACKEND_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_DIRECTORY_BACKEND_H_
 
 #include <chrono>
 #include <cstdint>
@@ -199,4 +199,4 @@ class DirectoryBackend {
 
 }  // namespace grid
 
-#endif  // GRID_GRID_DIRECTORY_DIRECTORY_BACKEND_H_
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_DIRECTORY_BACKEND_H_

@@ -1,13 +1,13 @@
 // MakeDirectory: a Directory over any DirectoryBackend.
-#ifndef GRID_GRID_DIRECTORY_DIRECTORY_CLIENT_H_
-#define GRID_GRID_DIRECTORY_DIRECTORY_CLIENT_H_
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_CLIENT_DIRECTORY_CLIENT_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_CLIENT_DIRECTORY_CLIENT_H_
 
 #include <memory>
 
 #include "absl/status/statusor.h"
 #include "grid/directory/directory.h"
-#include "grid/directory/directory_backend.h"
 #include "grid/directory/directory_options.h"
+#include "grid/directory/internal/directory_backend.h"
 
 namespace grid {
 
@@ -18,4 +18,4 @@ absl::StatusOr<std::unique_ptr<Directory>> MakeDirectory(DirectoryOptions option
 
 }  // namespace grid
 
-#endif  // GRID_GRID_DIRECTORY_DIRECTORY_CLIENT_H_
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_CLIENT_DIRECTORY_CLIENT_H_

@@ -1,4 +1,4 @@
-#include "grid/directory/hosted_directory.h"
+#include "grid/directory/internal/hosted_directory.h"
 
 #include <cstddef>
 #include <memory>
@@ -8,10 +8,10 @@
 #include "grid/base/clock.h"
 #include "grid/base/host_url.h"
 #include "grid/directory/directory.h"
-#include "grid/directory/directory_backend.h"
-#include "grid/directory/directory_client.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/directory/internal/client/hosted_backend.h"
 #include "grid/directory/internal/client/request_turns.h"
+#include "grid/directory/internal/directory_backend.h"
 #include "grid/directory/internal/election/election_rounds.h"
 #include "grid/directory/internal/election/following_backend.h"
 #include "grid/directory/internal/peer_access.h"

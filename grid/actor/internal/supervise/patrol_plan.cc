@@ -1,4 +1,4 @@
-#include "grid/actor/patrol_plan.h"
+#include "grid/actor/internal/supervise/patrol_plan.h"
 
 #include <algorithm>
 #include <charconv>

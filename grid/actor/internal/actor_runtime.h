@@ -1,8 +1,8 @@
 // ActorRuntime: what the actors and mailboxes of a system share.
 //
 // Handles and open ReplyTokens keep it alive, so it may outlive the system. Any thread.
-#ifndef GRID_GRID_ACTOR_ACTOR_RUNTIME_H_
-#define GRID_GRID_ACTOR_ACTOR_RUNTIME_H_
+#ifndef GRID_GRID_ACTOR_INTERNAL_ACTOR_RUNTIME_H_
+#define GRID_GRID_ACTOR_INTERNAL_ACTOR_RUNTIME_H_
 
 #include <atomic>
 #include <boost/asio/io_context.hpp>
@@ -83,4 +83,4 @@ struct ActorRuntime {
 }  // namespace internal
 }  // namespace grid
 
-#endif  // GRID_GRID_ACTOR_ACTOR_RUNTIME_H_
+#endif  // GRID_GRID_ACTOR_INTERNAL_ACTOR_RUNTIME_H_
