@@ -17,8 +17,8 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/base/log.h"
-#include "grid/directory/directory_client.h"
 #include "grid/directory/etcd_directory.h"
+#include "grid/directory/internal/client/directory_client.h"
 #include "grid/directory/internal/client/hosted_backend.h"
 #include "grid/directory/internal/election/following_backend.h"
 #include "grid/directory/internal/peer_access.h"
@@ -97,8 +97,8 @@ absl::StatusOr<std::unique_ptr<Directory>> OpenOwnDirectory(Client* client,
   const internal::PeerAccess peers(client->manager());
   auto backend = std::make_unique<internal::FollowingBackend>(
       *options.io, peers.clock(), [remote = client->remote()] { return std::vector{remote}; },
-      [peers, &io = *options.io](const std::string& host) {
-        peers.AddPeer(host).IgnoreError();  // it may be a peer already
+      [peers, &manager = client->manager(), &io = *options.io](const std::string& host) {
+        manager.AddPeer(host).IgnoreError();  // it may be a peer already
         return internal::MakeBackendOf([peers, host] { return peers.To(host); }, io);
       });
   return MakeDirectory(std::move(options), std::move(backend));
