@@ -126,5 +126,6 @@ def test_a_member_serves_under_gevent() -> None:
             import grid, sys
             with grid.Node(local=sys.argv[1], directory="none") as node:
                 node.handle(grid.Handler(1, "double"))(lambda number: 2 * number)
-                print(grid.Client(sys.argv[1]).call("double", 21))""", free_address()) as program:
+                with grid.Client(sys.argv[1]) as client:
+                    print(client.call("double", 21))""", free_address()) as program:
         assert program.result() == (0, "42\n")

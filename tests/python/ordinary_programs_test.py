@@ -116,8 +116,8 @@ def test_the_exit_waits_for_the_executor() -> None:
             async def report(_):
                 asyncio.get_running_loop().run_in_executor(None, lambda: (time.sleep(1), print("written")))
 
-            with node:
-                grid.Client(sys.argv[1]).call(grid.Handler(1))""", free_address()) as program:
+            with node, grid.Client(sys.argv[1]) as client:
+                client.call(grid.Handler(1))""", free_address()) as program:
         assert program.result() == (0, "written\n")
 
 
