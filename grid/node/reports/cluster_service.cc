@@ -72,7 +72,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     }
     report_.Send(why);
     stream_.Finish(why);
-    Resume();
+    Resume(absl::OkStatus());
     if (subscriber.has_value()) Unsubscribe(*subscriber);
   }
 
@@ -82,6 +82,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     explicit Subscriber(std::shared_ptr<TopicListener> listener) : listener_(std::move(listener)) {
       OnOther(CoroutineBehaviour(
           [this](Letter& letter, ActorContext&) { return listener_->Hear(letter); }));
+      if (listener_->lossless_) BeforeStop([this](ActorContext&) { return listener_->Flush(); });
     }
     void OnStop(const absl::Status& why) override { listener_->End(why.ok() ? Stops() : why); }
 
@@ -137,6 +138,13 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     if (letter.reply) letter.reply.Answer(Buffer());
   }
 
+  // Waits until the queue is written, because its messages have been acknowledged.
+  asio::awaitable<absl::Status> Flush() {
+    flushes_ = true;
+    co_return co_await Initiate<const asio::use_awaitable_t<>, absl::Status>(
+        asio::use_awaitable, &TopicListener::AwaitRoom, this);
+  }
+
   // Returns whether the next message must wait for room.
   bool Queue(HeardMessage message) {
     std::lock_guard lock(mutex_);
@@ -152,18 +160,18 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     return false;
   }
   bool IsFull() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    return !ended_ && bytes_ > kMostLosslessBytes;
+    return !ended_ && (flushes_ ? writes_ || bytes_ > 0 : bytes_ > kMostLosslessBytes);
   }
   void AwaitRoom(Completion<absl::Status> completion) {
     if (asio::cancellation_slot slot = completion.cancellation_slot(); slot.is_connected())
-      slot.assign([this](asio::cancellation_type) { Resume(); });  // the subscriber is killed
+      slot.assign([this](asio::cancellation_type) { Resume(absl::CancelledError("cancelled")); });
     std::lock_guard lock(mutex_);
     if (!IsFull()) return completion.Post(absl::OkStatus());
     room_ = std::move(completion);
   }
-  void Resume() {
+  void Resume(const absl::Status& status) {
     std::lock_guard lock(mutex_);
-    if (room_) room_.Post(absl::OkStatus());
+    if (room_) room_.Post(status);
   }
 
   // Checks a topic as if the caller subscribed to it. The lock keeps the stream, and so its context, open.
@@ -186,7 +194,6 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
       HeardMessage next = std::move(waiting_.front());
       waiting_.pop_front();
       bytes_ -= MemoryOf(next);
-      if (room_ && !IsFull()) room_.Post(absl::OkStatus());
       next.missed = std::exchange(missed_, 0);
       writes_ = true;
       lock.unlock();
@@ -196,6 +203,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
       lock.lock();
     }
     in_loop_ = false;
+    if (room_ && !IsFull()) room_.Post(absl::OkStatus());
   }
   void OnWritten(const absl::Status& written) {
     {
@@ -209,6 +217,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
   const OutcomeReport report_;
   const bool confirms_, lossless_;
   const RequestContext* checked_ = nullptr;  // set for a pattern; valid until `ended_`
+  std::atomic<bool> flushes_{false};
   std::mutex mutex_;
   std::optional<ActorHandle> subscriber_ ABSL_GUARDED_BY(mutex_);
   std::deque<HeardMessage> waiting_ ABSL_GUARDED_BY(mutex_);

@@ -30,21 +30,51 @@ class StreamSubscriberTest : public ::testing::Test {
     ASSERT_LE(fleet_.pending, 40) << "but only after 64 MiB";
   }
 
+  void ReadLines(size_t first, size_t end) {
+    for (size_t i = first; i < end; ++i) {
+      std::optional<internal::HeardMessage> message;
+      stream_->Read([&](const auto& read) { message = read.value().value(); });
+      ASSERT_TRUE(fleet_.simulation.RunUntil([&] { return message.has_value(); }, seconds(10)));
+      EXPECT_EQ(message->missed, 0U);
+      EXPECT_NE(message->body.substr(0, 12).find(std::to_string(i) + " "), std::string::npos);
+    }
+  }
+  void BeginStop() {
+    fleet_.simulation.BeginStop(
+        kHost, [this](const absl::Status& status, Duration) { stopped_ = status; });
+  }
+  absl::Status AwaitStop() {
+    fleet_.simulation.RunUntil([&] { return stopped_.has_value(); }, seconds(15));
+    return stopped_.value_or(absl::UnknownError("the stop has not ended"));
+  }
+
+  std::optional<absl::Status> stopped_;
   Fleet fleet_{{}};
   std::optional<TypedStream<NoPayload, internal::HeardMessage>> stream_;
 };
 
 TEST_F(StreamSubscriberTest, ALateReaderGetsEveryMessageInOrder) {
-  for (size_t i = 0; i < kLines; ++i) {
-    std::optional<internal::HeardMessage> message;
-    stream_->Read([&](const auto& read) { message = read.value().value(); });
-    ASSERT_TRUE(fleet_.simulation.RunUntil([&] { return message.has_value(); }, seconds(10)));
-    EXPECT_EQ(message->missed, 0U);
-    EXPECT_NE(message->body.substr(0, 12).find(std::to_string(i) + " "), std::string::npos);
-  }
+  ReadLines(0, kLines);
   fleet_.Finish();
   EXPECT_EQ(fleet_.FirstError(), absl::OkStatus());
   stream_->Cancel();
+}
+
+TEST_F(StreamSubscriberTest, AStoppingMemberDeliversItsQueue) {
+  ReadLines(0, 50);
+  fleet_.Finish();
+  ASSERT_EQ(fleet_.FirstError(), absl::OkStatus());
+  BeginStop();
+  fleet_.simulation.RunFor(seconds(3));
+  ReadLines(50, kLines);
+  EXPECT_EQ(AwaitStop(), absl::OkStatus());
+}
+
+TEST_F(StreamSubscriberTest, AStopReportsTheQueueOfAReaderThatDoesNotRead) {
+  ReadLines(0, 50);
+  fleet_.Finish();
+  BeginStop();
+  EXPECT_TRUE(absl::IsDataLoss(AwaitStop()));
 }
 
 TEST_F(StreamSubscriberTest, ClosingTheStreamAcknowledgesTheRest) {
