@@ -25,6 +25,7 @@
 #include "grid/node/options/directory_choice.h"
 #include "grid/node/options/manager_options.h"
 #include "grid/node/options/node_files.h"
+#include "grid/node/reports/member_report.h"
 #include "grid/runtime/access/audit_log.h"
 #include "grid/runtime/manager/check_options.h"
 

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "grid/membership/internal/published_view.h"
 #include "tests/directory/parsed_name.h"
 
 namespace grid::internal {
@@ -37,7 +38,9 @@ class KindHostsTest : public ::testing::Test {
   }
 
   const Name name_ = N("shop/cart/1");
-  GivenMembers members_, registered_;
+  GivenMembers members_;
+  asio::io_context io_;
+  PublishedView registered_{io_, /*max_watches=*/0};
   KindHosts hosts_{members_, &registered_, nullptr};
 };
 
@@ -45,9 +48,9 @@ TEST_F(KindHostsTest, EmptyViewCountsOnlyIfTheDirectoryAgrees) {
   EXPECT_FALSE(hosts_.KnowsMembers());
   Show({});
   EXPECT_FALSE(hosts_.KnowsMembers());
-  registered_.view->number = 1;
+  registered_.Publish({});
   EXPECT_TRUE(hosts_.KnowsMembers());
-  registered_.view->members.push_back(CartHost());
+  registered_.Publish({.members = {CartHost()}});
   EXPECT_FALSE(hosts_.KnowsMembers());
   Show({CartHost()});
   EXPECT_TRUE(hosts_.KnowsMembers());
