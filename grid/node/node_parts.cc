@@ -233,7 +233,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
                                           .log = common.log,
                                           .seed = common.seed,
                                           .fan_out = static_cast<size_t>(options_.gossip_fan_out)},
-                                         options_.lease);
+                                         options_.lease, options_.client);
   if (!members.ok()) return members.status();
   members_ = *std::move(members);
   const auto set_listed = [this](const ClusterLists& lists) {

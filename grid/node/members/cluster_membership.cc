@@ -34,10 +34,8 @@ PublishedView& ClusterMembership::registered() const { return parts_->registered
 
 absl::StatusOr<std::unique_ptr<ClusterMembership>> ClusterMembership::Make(
     Manager& manager, Directory& directory, GossipMembershipOptions options,
-    std::chrono::milliseconds lease) {
+    std::chrono::milliseconds lease, bool client) {
   asio::io_context& io = *options.io;
-  // Only a member publishes settings. The manager does not tell, because of NodeControl::is_client.
-  const bool client = !options.attributes.contains(kSettingsAttribute);
   uint64_t incarnation = 0;
   options.attributes[Member::kUrl] = manager.local();  // counts against the limit too
   if (!CheckAttributes(options.attributes).ok()) options.attributes.erase(kSettingsAttribute);

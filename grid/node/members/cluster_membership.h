@@ -34,7 +34,8 @@ class ClusterMembership final : public Membership {
   static absl::StatusOr<std::unique_ptr<ClusterMembership>> Make(Manager& manager,
                                                                  Directory& directory,
                                                                  GossipMembershipOptions options,
-                                                                 std::chrono::milliseconds lease);
+                                                                 std::chrono::milliseconds lease,
+                                                                 bool client);
 
   GossipMembership& gossip() const { return *parts_->gossip; }
   // As the directory lists them.

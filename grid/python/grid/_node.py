@@ -27,7 +27,7 @@ from ._workers import unless_deadlocked, workers
 
 _STOP_SIGNALS = signal.SIGINT, signal.SIGTERM
 _SUBSCRIBE = 245
-_CONFIRMATION_SECONDS = 2.0  # a member of release 0.10.0 or earlier never confirms
+_CONFIRMATION_SECONDS = 2.0
 
 
 class Message(NamedTuple):
