@@ -22,6 +22,7 @@
 #include "grid/directory/internal/client/hosted_backend.h"
 #include "grid/directory/internal/election/following_backend.h"
 #include "grid/directory/internal/peer_access.h"
+#include "grid/membership/gossip_membership.h"
 #include "grid/membership/internal/directory_member.h"
 #include "grid/node/options/directory_choice.h"
 #include "grid/node/options/manager_options.h"
@@ -224,6 +225,7 @@ void ClusterClient::AwaitLoads(const std::optional<Placement>& placement) {
                             : !AnyKindPlacesByLoad(*members.View()))
     return;
   PollUntil(timeout_, [&] {
+    node().gossip().HastenRound();  // a new client needs several rounds to hear all loads
     const auto loads = members.Metric("actors");
     const std::shared_ptr<const MembershipView> view = members.View();
     return absl::c_all_of(view->members, [&](const Member& member) {

@@ -120,6 +120,12 @@ void GossipMember::SetListed(const std::vector<std::string>& names) {
   PostUpdate();
 }
 
+void GossipMember::HastenRound() {
+  gate_->PostTo(weak_from_this(), [](GossipMember& self) {
+    if (self.timer_ != nullptr) self.Round();
+  });
+}
+
 std::vector<std::string> GossipMember::Unreachable() const {
   return host_->Use([](Gossip& gossip) { return gossip.Unreachable(); });
 }

@@ -57,6 +57,7 @@ class GossipMember final : public std::enable_shared_from_this<GossipMember> {
   void SetOthers(std::vector<Member> members);
   void SetSeeds(std::vector<std::string> seeds, std::vector<std::string> contacts);
   void SetListed(const std::vector<std::string>& names);
+  void HastenRound();
   void CountDeclared() { ++declared_; }
 
   asio::io_context& io() { return *options_.io; }

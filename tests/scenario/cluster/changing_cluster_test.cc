@@ -319,6 +319,18 @@ TEST_F(ChangingClusterTest, AClientOutlivesItsOnlyAddress_AndIsReadyOnlyWithALea
   EXPECT_TRUE(cluster_->RunUntil(ready, seconds(30)));
 }
 
+TEST_F(ChangingClusterTest, AClientThatHastensItsRoundsHearsAllLoadsSoon) {
+  Make({.nodes = 4, .members = {0, 1, 2}, .clients = {3}});
+  ASSERT_TRUE(Forms({0, 1, 2}));
+  cluster_->RunFor(seconds(10));
+  cluster_->Start(3);
+  for (int round = 0; round < 10; ++round) {
+    cluster_->parts(3).members().gossip().HastenRound();
+    cluster_->RunFor(milliseconds(20));
+  }
+  EXPECT_EQ(cluster_->members(3).Metric("actors").size(), 3U);
+}
+
 // On this line the names take longer to send than their lease tokens had left.
 TEST_F(ChangingClusterTest, AFailoverCostsNoName_EvenIfReregistrationIsSlow) {
   Make({.nodes = 3, .network = {.bytes_per_second = 50'000}});
