@@ -4,6 +4,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/detached.hpp>
 #include <boost/asio/use_awaitable.hpp>
+#include <chrono>
 #include <deque>
 #include <mutex>
 #include <optional>
@@ -14,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/internal/topic_filter.h"
+#include "grid/base/if_alive.h"
 #include "handlers/completion.h"
 #include "handlers/internal/interceptor_chain.h"
 #include "serialization/bytes.h"
@@ -26,6 +28,8 @@ constexpr size_t kMostBehind = 1'000;
 constexpr size_t kMostBytesBehind = size_t{16} << 20;
 // For a lossless reader. Beyond it, the listener acknowledges no further message.
 constexpr size_t kMostLosslessBytes = size_t{64} << 20;
+// How long a stopping node waits for such a reader to take its queue.
+constexpr std::chrono::seconds kTimeToFlush{10};
 
 size_t MemoryOf(const HeardMessage& message) {
   return sizeof(message) + message.type.size() + message.body.size() + message.from.size() +
@@ -50,6 +54,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
   void Begin(ActorSystem& system, const Name& name, std::string_view filter,
              RequestContext& context) {
     if (IsPattern(filter)) checked_ = &context;
+    alarms_ = SystemCore::Of(system).runtime().alarms;
     context.OnCancel([self = shared_from_this()] { self->End(absl::CancelledError("cancelled")); });
     system.Start(
         name,
@@ -72,7 +77,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     }
     report_.Send(why);
     stream_.Finish(why);
-    Resume(absl::OkStatus());
+    Resume();
     if (subscriber.has_value()) Unsubscribe(*subscriber);
   }
 
@@ -82,9 +87,10 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     explicit Subscriber(std::shared_ptr<TopicListener> listener) : listener_(std::move(listener)) {
       OnOther(CoroutineBehaviour(
           [this](Letter& letter, ActorContext&) { return listener_->Hear(letter); }));
-      if (listener_->lossless_) BeforeStop([this](ActorContext&) { return listener_->Flush(); });
     }
-    void OnStop(const absl::Status& why) override { listener_->End(why.ok() ? Stops() : why); }
+    void OnStop(const absl::Status& why) override {
+      why.ok() ? listener_->Flush() : listener_->End(why);
+    }
 
    private:
     const std::shared_ptr<TopicListener> listener_;
@@ -138,11 +144,20 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     if (letter.reply) letter.reply.Answer(Buffer());
   }
 
-  // Waits until the queue is written, because its messages have been acknowledged.
-  asio::awaitable<absl::Status> Flush() {
-    flushes_ = true;
-    co_return co_await Initiate<const asio::use_awaitable_t<>, absl::Status>(
-        asio::use_awaitable, &TopicListener::AwaitRoom, this);
+  // Ends the stream only after a lossless reader's queue, because its messages have been acknowledged.
+  // A stop hook could do that too, but would take a permit from the hooks that save states.
+  void Flush() {
+    if (!lossless_) return End(Stops());
+    {
+      std::lock_guard lock(mutex_);
+      if (ended_) return;
+      flushes_ = true;
+    }
+    const absl::Status late = absl::DataLossError(absl::StrCat(
+        "the node has stopped, and has dropped the messages that were not read within ",
+        kTimeToFlush.count(), " s"));
+    alarms_->After(kTimeToFlush, IfAlive(this, &TopicListener::End, late));
+    Write();
   }
 
   // Returns whether the next message must wait for room.
@@ -160,18 +175,18 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     return false;
   }
   bool IsFull() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    return !ended_ && (flushes_ ? writes_ || bytes_ > 0 : bytes_ > kMostLosslessBytes);
+    return !ended_ && bytes_ > kMostLosslessBytes;
   }
   void AwaitRoom(Completion<absl::Status> completion) {
     if (asio::cancellation_slot slot = completion.cancellation_slot(); slot.is_connected())
-      slot.assign([this](asio::cancellation_type) { Resume(absl::CancelledError("cancelled")); });
+      slot.assign([this](asio::cancellation_type) { Resume(); });  // the subscriber is killed
     std::lock_guard lock(mutex_);
     if (!IsFull()) return completion.Post(absl::OkStatus());
     room_ = std::move(completion);
   }
-  void Resume(const absl::Status& status) {
+  void Resume() {
     std::lock_guard lock(mutex_);
-    if (room_) room_.Post(status);
+    if (room_) room_.Post(absl::OkStatus());
   }
 
   // Checks a topic as if the caller subscribed to it. The lock keeps the stream, and so its context, open.
@@ -194,6 +209,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
       HeardMessage next = std::move(waiting_.front());
       waiting_.pop_front();
       bytes_ -= MemoryOf(next);
+      if (room_ && !IsFull()) room_.Post(absl::OkStatus());
       next.missed = std::exchange(missed_, 0);
       writes_ = true;
       lock.unlock();
@@ -203,7 +219,9 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
       lock.lock();
     }
     in_loop_ = false;
-    if (room_ && !IsFull()) room_.Post(absl::OkStatus());
+    if (!flushes_ || writes_) return;
+    lock.unlock();
+    End(Stops());
   }
   void OnWritten(const absl::Status& written) {
     {
@@ -217,7 +235,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
   const OutcomeReport report_;
   const bool confirms_, lossless_;
   const RequestContext* checked_ = nullptr;  // set for a pattern; valid until `ended_`
-  std::atomic<bool> flushes_{false};
+  std::shared_ptr<Alarms> alarms_;
   std::mutex mutex_;
   std::optional<ActorHandle> subscriber_ ABSL_GUARDED_BY(mutex_);
   std::deque<HeardMessage> waiting_ ABSL_GUARDED_BY(mutex_);
@@ -225,6 +243,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
   Completion<absl::Status> room_ ABSL_GUARDED_BY(mutex_);  // set while the subscriber waits
   uint64_t missed_ ABSL_GUARDED_BY(mutex_) = 0;
   bool writes_ ABSL_GUARDED_BY(mutex_);
+  bool flushes_ ABSL_GUARDED_BY(mutex_) = false;
   bool in_loop_ ABSL_GUARDED_BY(mutex_) = false;
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;
 };

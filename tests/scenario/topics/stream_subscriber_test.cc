@@ -70,11 +70,21 @@ TEST_F(StreamSubscriberTest, AStoppingMemberDeliversItsQueue) {
   EXPECT_EQ(AwaitStop(), absl::OkStatus());
 }
 
-TEST_F(StreamSubscriberTest, AStopReportsTheQueueOfAReaderThatDoesNotRead) {
+TEST_F(StreamSubscriberTest, AReaderThatDoesNotReadDuringAStopLearnsOfItsLoss) {
   ReadLines(0, 50);
   fleet_.Finish();
   BeginStop();
-  EXPECT_TRUE(absl::IsDataLoss(AwaitStop()));
+  EXPECT_EQ(AwaitStop(), absl::OkStatus());
+  absl::Status end;
+  while (end.ok()) {
+    bool done = false;
+    stream_->Read([&](const auto& read) {
+      end = read.ok() && !read->has_value() ? absl::OutOfRangeError("the end") : read.status();
+      done = true;
+    });
+    ASSERT_TRUE(fleet_.simulation.RunUntil([&] { return done; }, seconds(10)));
+  }
+  EXPECT_TRUE(absl::IsDataLoss(end)) << end;
 }
 
 TEST_F(StreamSubscriberTest, ClosingTheStreamAcknowledgesTheRest) {
