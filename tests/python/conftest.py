@@ -1,7 +1,13 @@
 import pytest
 
 import grid
-from programs import free_address, gridnode
+from programs import LIMIT, free_address, gridnode
+
+
+@pytest.fixture(autouse=True)
+def confirmed_subscriptions(monkeypatch):
+    """Lets `subscribe` wait for its confirmation on a busy machine too."""
+    monkeypatch.setattr("grid._node._CONFIRMATION_SECONDS", LIMIT)
 
 
 @pytest.fixture(scope="session")

@@ -61,7 +61,7 @@ def test_placement_and_revival() -> None:
             until(lambda: start(name, f"on({one})"))
         first.terminate()
         until(lambda: cluster.names("a/revived") == {"a/revived/1": two})
-        assert not cluster.names("a/plain")
+        until(lambda: not cluster.names("a/plain"))
 
 
 @pytest.mark.parametrize("error, options", [

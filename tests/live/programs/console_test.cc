@@ -283,12 +283,13 @@ TEST_F(ConsoleTest, MarksTheOddMember_AndNotThoseThatItRefuses) {
 
 TEST_F(ConsoleTest, WrapsLongNames) {
   browser_.Open(Url(), {.width = 390});
-  ASSERT_TRUE(Until("document.querySelector('#map .member') && cluster.reports.length"));
+  ASSERT_TRUE(Until(
+      "document.querySelector('#map .member') && !!(window.sampleReport = cluster.reports[0])"));
   const std::string too_wide = R"js((() => {
     const name = 'x'.repeat(200);
     cluster.local = chosen = name;
     cluster.members = [{name, state: 'up', metrics: {[name]: '1'}}];
-    Object.assign(cluster.reports[0], {member: name, error: '', waiting_by_name: {[name]: 1}});
+    cluster.reports = [{...sampleReport, member: name, error: '', waiting_by_name: {[name]: 1}}];
     show();
     return [document.documentElement, $('members'), $('metrics'), $('mailboxes')]
       .filter(part => part.scrollWidth > 390).map(part => part.id || 'page').join();
