@@ -165,7 +165,8 @@ def test_a_blocking_call_that_needs_its_own_loop_fails_at_once(member: grid.Node
     member.actor("a/callee/2").call("ping")
 
 
-def test_an_async_method_may_still_block_for_a_plain_one(member: grid.Node) -> None:
+@pytest.mark.parametrize("below", [False, True])
+def test_an_async_method_may_still_block_for_a_plain_one(member: grid.Node, below: bool) -> None:
     began, release = threading.Event(), threading.Event()
 
     class Mixed(grid.Actor):
@@ -176,15 +177,17 @@ def test_an_async_method_may_still_block_for_a_plain_one(member: grid.Node) -> N
 
         @grid.on("go")
         async def go(self, _: None) -> Any:
-            return member.actor("a/mixed/plain").call("slow")
+            return (member.actors("a/mixed") if below else member.actor("a/mixed/plain")).call("slow")
 
         @grid.on("ping")
         async def ping(self, _: None) -> None:
             pass
 
-    member.host("a/mixed", Mixed)
+    for path in "a/mixed", "a/caller":
+        member.host(path, Mixed)
     with member, ThreadPoolExecutor(1) as pool:
-        result = pool.submit(member.actor("a/mixed/async").call, "go")
+        member.start_actor("a/mixed/plain")
+        result = pool.submit(member.actor("a/caller/async").call, "go")
         assert began.wait(LIMIT)
         with pytest.raises(grid.DeadlineExceeded):
             member.actor("a/mixed/other").call("ping", timeout=1)

@@ -65,6 +65,7 @@ def test_a_child_of_multiprocessing_stops_its_member_after_its_threads() -> None
                     results.put("stopped")
 
             def main():
+                forks.Process(target=signal.pause, daemon=True).start()
                 node = grid.Node(local=sys.argv[1], directory="local")
                 node.host("a/kept", Kept)
                 node.start_actor("a/kept/1")

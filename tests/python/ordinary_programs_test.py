@@ -98,6 +98,40 @@ def test_a_mixin_and_a_dataclass_keep_their_names() -> None:
     assert cart.save() == "own" and Truck(1, "a").load == 1
 
 
+def test_a_mixin_keeps_its_property() -> None:
+    class Vehicle:
+        kilograms = 0
+        load = property(lambda self: self.kilograms, lambda self, value: setattr(self, "kilograms", value))
+
+    class Truck(grid.Actor, Vehicle):  # type: ignore[misc]
+        pass
+
+    truck: Any = Truck()
+    truck.load = 5
+    assert truck.kilograms == 5
+
+
+@pytest.mark.parametrize("awaits", [False, True])
+def test_a_stop_hook_may_publish_to_its_own_topic(member: grid.Node, awaits: bool) -> None:
+    ended = []
+
+    class Plain(grid.Actor):
+        def on_start(self) -> None:
+            self.subscribe("chat/room")
+
+        def on_stop(self) -> Any:
+            ended.append(self.node.publish("chat/room", "line", "bye"))
+
+    class Async(Plain):
+        async def on_stop(self) -> None:
+            ended.append(await self.node.aio.publish("chat/room", "line", "bye"))
+
+    member.host("a/user", Async if awaits else Plain)
+    member.start_actor("a/user/1")
+    member.close()
+    assert ended == [None]
+
+
 def test_queued_messages_share_a_failed_start() -> None:
     async def call_all() -> list[Any]:
         calls = (node.actor("a/b/1").aio.call("c") for _ in range(1000))
@@ -119,6 +153,31 @@ def test_the_exit_waits_for_the_executor() -> None:
             with node, grid.Client(sys.argv[1]) as client:
                 client.call(grid.Handler(1))""", free_address()) as program:
         assert program.result() == (0, "written\n")
+
+
+def test_the_executor_finishes_before_the_members_stop_at_exit() -> None:
+    with script("""
+            import asyncio, threading
+            node = grid.Node(local=sys.argv[1], directory="local")
+
+            class Log(grid.Actor):
+                @grid.on("add")
+                def add(self, line):
+                    print(line)
+
+            def report():
+                threading.Event().wait(1)
+                node.actor("a/log/1").call("add", "stored")
+
+            @node.handle(grid.Handler(1))
+            async def submit(_):
+                asyncio.get_running_loop().run_in_executor(None, report)
+
+            node.host("a/log", Log)
+            node.start_actor("a/log/1")
+            with grid.Client(sys.argv[1]) as client:
+                client.call(grid.Handler(1))""", free_address()) as program:
+        assert program.result() == (0, "stored\n")
 
 
 class Sum(TypedDict):

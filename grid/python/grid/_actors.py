@@ -23,6 +23,7 @@ Function = TypeVar("Function", bound=Callable[..., Any])
 # Actors with a thread of their own, unless `threads` is given.
 _THREADS_OF_A_KIND = 256
 _THREADS_OF_ALL_KINDS = 4096
+_STATE_ATTRIBUTES = "load", "save", "erase", "aio"
 
 
 class Actor:
@@ -38,6 +39,14 @@ class Actor:
     _grid_job: Handle = None  # the latest one
     _grid_state: Handle = None
     _grid_timers: tuple[Callable[[], object], ...] = ()
+
+    def __init_subclass__(cls, **options: Any) -> None:
+        super().__init_subclass__(**options)
+        # Copy a later base's property, because an assignment would bypass its setter behind a _Fallback.
+        for name in _STATE_ATTRIBUTES:
+            first, *later = (vars(base)[name] for base in cls.__mro__ if name in vars(base))
+            if isinstance(first, _Fallback) and later and inspect.isdatadescriptor(later[0]):
+                setattr(cls, name, later[0])
 
     def on_start(self) -> Any:
         """Runs before the first message. An exception fails the start."""
@@ -93,7 +102,7 @@ class _Fallback:
         return self._own.__get__(actor, kind)
 
 
-for _name in "load", "save", "erase", "aio":
+for _name in _STATE_ATTRIBUTES:
     setattr(Actor, _name, _Fallback(_name))
 
 
@@ -200,12 +209,14 @@ class HostedKind:
         if signature is None:
             raise Unimplemented(f"{actor.name} has no handler for the message {message!r}")
         run = functools.partial(getattr(actor, name), signature.request.decode(body))
-        self._submit(context, number, f"the message {message!r}", run, signature.response.encode_for_actor, topic)
+        self._submit(context, number, f"the message {message!r}", run, signature.response.encode_for_actor,
+                     (topic, message))
 
     def on_timer(self, context: Context, number: int, timer: int) -> None:
         self._submit(context, number, "a timer", self._cells[number].actor._grid_timers[timer])
 
-    def on_stop(self, context: Context, number: int, _: object) -> None:
+    def on_stop(self, context: Context, number: int, epoch: int) -> None:
+        context._stopping_epoch = epoch
         self._submit(context, number, "on_stop", self._cells[number].actor.on_stop)
 
     def on_end(self, number: int) -> None:
@@ -220,10 +231,10 @@ class HostedKind:
         return len(self._threads) < _THREADS_OF_A_KIND and len(OwnThread.all) < _THREADS_OF_ALL_KINDS
 
     def _submit(self, context: Context, number: int, event: str, function: Callable[[], Any],
-                encode: Callable[[Any], Any] | None = None, topic: str = "") -> None:
+                encode: Callable[[Any], Any] | None = None, letter: tuple[str, str] = ("", "")) -> None:
         cell = self._cells[number]
         cell.actor._grid_job = context._job
-        subject = cell.subject._replace(topic=topic) if topic else cell.subject
+        subject = Subject(*cell.subject[:3], *letter)
         job = Job(context, f"{event} of {subject.name}", function, encode, self._node._loop, subject)
         self._run(number, job, inspect.iscoroutinefunction(function))
 

@@ -62,14 +62,23 @@ process = Process()
 fork_hooks.append(lambda: globals().update(process=Process()))
 
 
+def _await_executor() -> None:
+    notice_fork()
+    with contextlib.suppress(KeyboardInterrupt):
+        concurrent.futures.wait(process.calls.copy())
+
+
+# Wait when Python does for its own executors, because that work may need the members and the program's files.
+getattr(threading, "_register_atexit")(_await_executor)
+
+
 @atexit.register
 def _exit() -> None:
     notice_fork()
     for member in list(process.members):
         with contextlib.suppress(Error, KeyboardInterrupt):
             member.close()
-    with contextlib.suppress(KeyboardInterrupt):
-        concurrent.futures.wait(process.calls.copy())  # as Python does for its own executors
+    _await_executor()  # stop hooks may have added work
     process.exiting = True
     _native.before_exit()
 
@@ -82,8 +91,8 @@ def _skips_atexit() -> bool:
 
 
 def _exit_if_childless() -> None:
-    """Leaves the exit for later if there are child processes, which may still call the members."""
-    if not sys.modules["multiprocessing"].active_children():
+    """Leaves the exit for later if multiprocessing will join child processes, which may still call the members."""
+    if all(child.daemon for child in sys.modules["multiprocessing"].active_children()):
         _exit_after_threads()
 
 

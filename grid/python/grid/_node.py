@@ -23,7 +23,7 @@ from ._plugins import Additions, Plugins
 from ._recipients import Recipients
 from ._streams import AsyncStream, Opened, Stream
 from ._values import ANY, Form, Handler, message_type
-from ._workers import unless_deadlocked, workers
+from ._workers import stopping_epoch, unless_deadlocked, workers
 
 _STOP_SIGNALS = signal.SIGINT, signal.SIGTERM
 _SUBSCRIBE = 245
@@ -130,8 +130,8 @@ class Node(Endpoint):
         """Sends a message to the subscribers of a topic, and waits until they have acknowledged it."""
         name, signature = message_type(message)
         backend = yield from self._start()
-        step = _native.publish, backend.node, topic, name, signature.request.encode(value)
-        yield from unless_deadlocked(step, backend.name, topic)
+        step = _native.publish, backend.node, topic, name, signature.request.encode(value), stopping_epoch()
+        yield from unless_deadlocked(step, backend.name, topic, name)
 
     def subscribe(self, topic: str, *definitions: Handler[Any, Any], lossy: bool = False) -> Stream[Message]:
         """Returns the publications of a topic or a pattern from now on. `definitions` decode those of their names.

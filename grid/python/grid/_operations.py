@@ -28,7 +28,7 @@ Awaited = Coroutine[Any, Any, Result]
 Handle = Any  # a capsule of the native module
 EXPIRED = object()
 _SLICE = 0.1  # any thread may get a signal, so the main thread must look for one this often
-_LONG_SLICE = 10.0  # for the other threads: if a thousand woke that often, their contest for the GIL would stall all
+_SLICE_PER_THREAD = 0.01  # of those that wait: if a thousand woke that often, their contest for the GIL would stall all
 
 
 class Until(NamedTuple):
@@ -130,7 +130,7 @@ def in_order(key: Hashable, end: float, operation: Operation[Result]) -> Operati
 def block(operation: Operation[Result]) -> Result:
     notice_fork()
     running, thread = None, threading.get_ident()
-    longest = _SLICE if thread == threading.main_thread().ident else _LONG_SLICE
+    longest = _SLICE if thread == threading.main_thread().ident else _SLICE + _SLICE_PER_THREAD * len(waiting)
     try:
         waiting.add(thread)
         step = next(operation)

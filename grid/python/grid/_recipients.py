@@ -61,7 +61,7 @@ class Recipients:
                                                  self._prepare(message, name, declared, end, self._node._current()))
         to = _native.recipients(backend.node, *self._selection, how == "gather", timeout is not None)
         step = _native.deliver, to, how, name, signature.request.encode(value), end, metadata_of(None)
-        result = yield from unless_deadlocked(step, backend.name, self._selection[0])
+        result = yield from unless_deadlocked(step, backend.name, self._selection[0], name)
         if how != "gather":
             return signature.response.decode(result) if how == "call" else None
         results = dict(result)

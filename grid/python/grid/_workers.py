@@ -32,6 +32,8 @@ _ROUNDING = 0.001  # the wire rounds a timeout up, and each hop would otherwise 
 class Context:
     """The call or message that a handler serves. `caller` is the name that the calling process has given itself."""
 
+    _stopping_epoch = 0  # of the actor, during its on_stop
+
     def __init__(self, job: Handle, caller: str, metadata: list[tuple[str, str]], deadline: float) -> None:
         self.caller, self.metadata = caller, dict(metadata)
         self._job, self._deadline = job, deadline
@@ -54,6 +56,11 @@ def context() -> Context:
     return running
 
 
+def stopping_epoch() -> int:
+    """The epoch of the actor whose on_stop is the caller, or 0."""
+    return 0 if (running := _current.get()) is None else running._stopping_epoch
+
+
 def deadline_of(timeout: float | None) -> float:
     """When a call ends, by time.monotonic. Infinite if the library's default applies."""
     inherited = math.inf if (parent := _current.get()) is None else parent._deadline - _ROUNDING
@@ -64,7 +71,7 @@ def deadline_of(timeout: float | None) -> float:
     return min(inherited, time.monotonic() + max(0, min(timeout, _LONGEST_TIMEOUT)))
 
 
-def unless_deadlocked(step: tuple[Any, ...], caller: str, target: str) -> Operation[Any]:
+def unless_deadlocked(step: tuple[Any, ...], caller: str, target: str, message: str = "") -> Operation[Any]:
     """Runs a step that waits for the actor, the actors or the topic `target`, for the node `caller`.
 
     A blocking call stalls the event loop of its thread. It raises if the target needs that loop to respond.
@@ -73,7 +80,7 @@ def unless_deadlocked(step: tuple[Any, ...], caller: str, target: str) -> Operat
         return (yield step)
 
     def deadlocked() -> bool:
-        return any((job := weak()) and job.delays(loop, caller, target) for weak in _async_actor_jobs.copy())
+        return any((job := weak()) and job.delays(loop, caller, target, message) for weak in _async_actor_jobs.copy())
 
     if (result := (yield Until(time.monotonic() + _DEADLOCK_SECONDS, step, deadlocked))) is EXPIRED:
         raise FailedPrecondition(f"this call blocks the event loop that {target} needs to respond; in async code, "
@@ -88,6 +95,7 @@ class Subject(NamedTuple):
     name: str
     variables: contextvars.Context  # the same for all its jobs
     topic: str = ""  # of the job's message
+    message: str = ""
 
 
 class Job:
@@ -115,14 +123,14 @@ class Job:
     def reject(self, error: Error) -> None:
         fail(self._context, error, rejected=True)
 
-    def delays(self, loop: asyncio.AbstractEventLoop, caller: str, target: str) -> bool:
+    def delays(self, loop: asyncio.AbstractEventLoop, caller: str, target: str, message: str) -> bool:
         """Whether a call of the node `caller` to `target` waits until `loop` has run this job."""
         if loop is not self._loop or self._actor is None:
             return False
         if self._actor.name == target and self._actor.member == caller:
             return True
         selected = self._actor.topic == target or f"{self._actor.name}/".startswith(f"{target}/")
-        return selected and not self._begun and self._context.caller == caller
+        return selected and not self._begun and (self._context.caller, self._actor.message) == (caller, message)
 
     def _call(self) -> tuple[Any, bool]:
         _current.set(self._context)

@@ -55,6 +55,10 @@ inline void Read(PyObject* object, Label label, int& out) {
   Expect(value >= 0 && value <= INT32_MAX, object, label, "0 to 2**31 - 1", PyExc_ValueError);
   out = static_cast<int>(value);
 }
+inline void Read(PyObject* object, Label label, uint64_t& out) {
+  Expect(PyLong_Check(object), object, label, "an int");
+  out = PyLong_AsUnsignedLongLongMask(object);
+}
 inline void Read(PyObject* object, Label label, Period& out) {
   const Seconds time(PyFloat_AsDouble(object));
   Expect(PyErr_Occurred() == nullptr && !PyBool_Check(object), object, label, "seconds");

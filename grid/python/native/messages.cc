@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "grid/actor/internal/foreign_hook.h"
 #include "grid/actor/placement.h"
 #include "grid/node/reports/offered_handlers.h"
 
@@ -77,8 +78,10 @@ CancelHandle Deliver(ReplyTo reply, const std::shared_ptr<Recipients>& recipient
 }
 
 void Publish(ReplyTo reply, const NodeHandle& node, const std::string& topic,
-             const std::string& type, const Borrowed& value) {
-  node->Topic(topic).Send(TypeNamed(type), Encoded{value.view()}, std::move(reply));
+             const std::string& type, const Borrowed& value, uint64_t stopping_epoch) {
+  internal::RunAsStopHook(stopping_epoch, [&] {
+    node->Topic(topic).Send(TypeNamed(type), Encoded{value.view()}, std::move(reply));
+  });
 }
 
 // Returns the path of the actor's kind and a member that hosts it; both are empty if there is none.
@@ -119,7 +122,7 @@ void ListNames(ReplyTo reply, const NodeHandle& node, const std::string& path) {
 [[maybe_unused]] const bool kMessageExports[] = {
     Export<NewRecipients>("recipients", "node", "name", "below", "key", "policy", "all", "timed"),
     Export<Deliver>("deliver", "reply", "to", "how", "message", "value", "end", "metadata"),
-    Export<Publish>("publish", "reply", "node", "topic", "message", "value"),
+    Export<Publish>("publish", "reply", "node", "topic", "message", "value", "epoch"),
     Export<FindKind>("find_kind", "node", "name"),
     Export<StartActor>("start_actor", "reply", "node", "name", "parameters", "placement"),
     Export<StopActor>("stop_actor", "reply", "node", "name", "member"),

@@ -116,7 +116,9 @@ class PythonActor final : public Actor {
         store_(std::move(store)),
         start_(start.name.text(), {start.parameters.begin(), start.parameters.end()}) {
     OnOther(CoroutineBehaviour(std::bind_front(&PythonActor::Handle, this)));
-    BeforeStop([this](ActorContext& context) { return RunHook(context, "on_stop", 0); });
+    BeforeStop([this](ActorContext& context) {
+      return RunHook(context, "on_stop", static_cast<int64_t>(context.epoch()));
+    });
   }
   ~PythonActor() override { kind_.address(std::string_view("on_end"), number_); }
 

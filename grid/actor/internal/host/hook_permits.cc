@@ -4,9 +4,16 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/cleanup/cleanup.h"
+#include "grid/actor/internal/foreign_hook.h"
 #include "grid/base/if_alive.h"
 
 namespace grid::internal {
+namespace {
+
+thread_local uint64_t foreign_hook = 0;
+
+}  // namespace
 
 void HookPermits::Acquire(Request request) {
   std::unique_lock lock(mutex_);
@@ -29,8 +36,15 @@ void HookPermits::OnBegun(const void* owner, std::function<uint64_t()> epoch_her
   any_runs_ = true;
 }
 
+void RunAsStopHook(uint64_t epoch, absl::FunctionRef<void()> function) {
+  foreign_hook = epoch;
+  const absl::Cleanup reset = [] { foreign_hook = 0; };
+  function();
+}
+
 uint64_t HookPermits::CallingHook() {
   if (!any_runs_.load(std::memory_order_relaxed)) return 0;
+  if (foreign_hook != 0) return foreign_hook;
   const std::lock_guard lock(mutex_);
   for (const auto& [owner, epoch_here] : running_) {
     if (const uint64_t epoch = epoch_here()) return epoch;
