@@ -16,6 +16,8 @@ endif()
 
 # A program that uses only a Manager links nothing of what stands on it.
 grid_glob(cluster_sources actor/*.cc directory/*.cc discovery/*.cc membership/*.cc node/*.cc)
+# A generated service needs this source also without actors.
+list(FILTER cluster_sources EXCLUDE REGEX "/node/service\\.cc$")
 list(REMOVE_ITEM sources ${cluster_sources})
 
 # The core is three large units. Each further one would instantiate and optimize much of Asio, abseil and
