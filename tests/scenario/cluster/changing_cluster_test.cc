@@ -76,20 +76,26 @@ TEST_F(ChangingClusterTest, ReportsNameAMemberThatHasLeft_AsAbsentWhileItIsListe
 }
 
 TEST(FailureDetectionTest, TheNodesOptionsDecideWhenASuspectIsDown) {
-  for (const bool crashes : {true, false}) {
-    SCOPED_TRACE(crashes ? "crashed" : "suspended");
+  struct Case {
+    bool crashes;
+    int lost, silent, down_after;  // seconds
+  };
+  // A silent member's connections time out, so the last case raises both.
+  for (const Case& one :
+       {Case{true, 50, 100, 50}, Case{false, 100, 2, 2}, Case{false, 50, 50, 50}}) {
+    SCOPED_TRACE(absl::StrCat(one.lost, " s and ", one.silent, " s"));
     NodeOptions options;
-    (crashes ? options.gossip_lost : options.gossip_silent) = std::chrono::seconds(50);
-    if (crashes) options.gossip_silent = std::chrono::seconds(100);
+    options.gossip_lost = seconds(one.lost);
+    options.gossip_silent = seconds(one.silent);
     testing::Simulation simulation({.node = options});
-    simulation.RunFor(std::chrono::seconds(10));
-    crashes ? simulation.Crash(2) : simulation.SetSuspended(2, true);
+    simulation.RunFor(seconds(10));
+    one.crashes ? simulation.Crash(2) : simulation.SetSuspended(2, true);
     const auto is_down = [&] {
       const auto view = simulation.members(0).View();
       return view->Find(simulation.cluster().name(2))->state == MemberState::kDown;
     };
-    EXPECT_FALSE(simulation.RunUntil(is_down, std::chrono::seconds(40)));
-    EXPECT_TRUE(simulation.RunUntil(is_down, std::chrono::seconds(30)));
+    EXPECT_FALSE(simulation.RunUntil(is_down, seconds(one.down_after)));
+    EXPECT_TRUE(simulation.RunUntil(is_down, seconds(10)));
   }
 }
 
