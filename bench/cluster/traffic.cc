@@ -148,10 +148,13 @@ void Traffic::Print(std::ostream& out) const {
   const auto field = [](std::string* text, const auto& entry) {
     absl::StrAppend(text, "\"", entry.first, "\": ", entry.second);
   };
+  const auto pair = [](std::string* text, const auto& entry) {
+    absl::StrAppend(text, "[", entry.first, ",", entry.second, "]");
+  };
   const auto traffic_class = [&](std::string* text, const auto& entry) {
     const Tally& tally = entry.second;
     absl::StrAppend(text, "\"", entry.first, "\": {\"begun\": ", tally.begun, ", \"completed\": [",
-                    absl::StrJoin(tally.completed, ","), "], \"arrived\": {",
+                    absl::StrJoin(tally.completed, ",", pair), "], \"arrived\": {",
                     absl::StrJoin(tally.arrived, ",", field), "}, \"repeated\": ", tally.repeated,
                     ", \"errors\": {", absl::StrJoin(tally.errors, ", ", field), "}}");
   };
@@ -166,10 +169,12 @@ std::pair<Traffic::Message, Traffic::Done> Traffic::Begin(const std::string& tra
                                                           size_t bytes) {
   Tally& tally = tallies_[traffic_class];
   const int64_t began = NowMicros();
+  const size_t number = tally.receivers.size();
+  tally.receivers.push_back(0);
   return {Message{traffic_class, tally.begun++, began, std::string(bytes, 'x')},
-          [this, &tally, began](const absl::Status& status) {
+          [this, &tally, began, number](const absl::Status& status) {
             if (status.ok()) {
-              tally.completed.push_back(NowMicros() - began);
+              tally.completed.emplace_back(NowMicros() - began, tally.receivers[number]);
             } else {
               ++tally.errors[absl::StatusCodeToString(status.code())];
             }
@@ -179,8 +184,11 @@ std::pair<Traffic::Message, Traffic::Done> Traffic::Begin(const std::string& tra
 void Traffic::Receive(const Message& message, const std::string& receiver) {
   Tally& tally = tallies_.at(message.traffic_class);
   const int64_t latency = NowMicros() - message.sent_micros;
-  if (!tally.arrived.emplace(absl::StrCat(message.number, " ", receiver), latency).second)
+  if (tally.arrived.emplace(absl::StrCat(message.number, " ", receiver), latency).second) {
+    ++tally.receivers.at(static_cast<size_t>(message.number));
+  } else {
     ++tally.repeated;
+  }
 }
 
 }  // namespace grid::bench

@@ -57,10 +57,11 @@ class Traffic {
 
   struct Tally {
     int64_t begun = 0;
-    // Latencies in microseconds: of each operation that has succeeded, and of each first arrival,
-    // by the message's number and its receiver.
-    std::vector<int64_t> completed;
+    // Latencies in microseconds: of each operation that has returned OK, with the number of receivers
+    // that had its message by then; and of each first arrival, by the message's number and its receiver.
+    std::vector<std::pair<int64_t, int>> completed;
     absl::flat_hash_map<std::string, int64_t> arrived;
+    std::vector<int> receivers;  // that have each message
     int64_t repeated = 0;
     std::map<std::string, int64_t> errors;  // by status code
   };

@@ -189,7 +189,8 @@ class CommandTest(unittest.TestCase):
             if successes is None:
                 raise main.Crash("the run ended with status -6")
             return json.dumps({"peak_heap": 1, "classes": {"flow0": {
-                "begun": 100, "completed": successes * [1], "arrived": dict.fromkeys(range(successes), 1),
+                "begun": 100, "completed": successes * [[1, 9]] + (100 - successes) * [[0, 0]],
+                "arrived": dict.fromkeys(range(successes), 1),
                 "repeated": 0, "errors": {}}}})
 
         with mock.patch("main.execute", execute):

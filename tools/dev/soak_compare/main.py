@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterable
-from typing import NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 import placement
 import plans
@@ -69,10 +69,15 @@ def run(program: pathlib.Path, plan: plans.Plan, number: int) -> rule.Run:
     steps = "".join(f"{time} {text}\n" for time, text in plan.steps())
     printed = json.loads(execute(program, [str(plan.seed * RUNS + number), *plan.arguments()], steps))
     receivers = {flow.name: len(flow.receivers) for flow in plan.flows if flow.kind != "download"}
-    return rule.Run(printed["peak_heap"], {
-        name: rule.Tally(fields["begun"], fields["begun"] * receivers.get(name, 0), sorted(fields["completed"]),
-                         fields["arrived"], fields["repeated"], fields["errors"])
-        for name, fields in printed["classes"].items()})
+
+    def tally(fields: dict[str, Any], wanted: int) -> rule.Tally:
+        # Count an OK as a failure if a receiver did not have the message yet, because it has told the sender wrongly.
+        succeeded = sorted(latency for latency, reached in fields["completed"] if reached >= wanted)
+        return rule.Tally(fields["begun"], fields["begun"] * wanted, succeeded, fields["arrived"], fields["repeated"],
+                          fields["errors"])
+
+    return rule.Run(printed["peak_heap"],
+                    {name: tally(fields, receivers.get(name, 0)) for name, fields in printed["classes"].items()})
 
 
 def run_streams(program: pathlib.Path, lines: str, number: int) -> placement.Run:
