@@ -99,7 +99,7 @@ GossipAnswer Gossip::OnMessage(const std::string& from, bool from_client, Gossip
   roster_.Hear(std::move(message.facts), parcel.number);
   if (!from_client) {
     if (Known* const known = roster_.Find(from)) {
-      // It has been restarted with a directory, and so with gossip.
+      // Talk to the member again, because its message shows that it now serves gossip.
       if (known->contact.last == Contact::End::kNotSpoken) known->contact = {};
       known->contact.met = true;
     }

@@ -23,7 +23,7 @@ Member AsInGossip(Member registered) {
   return registered;
 }
 
-// DirectoryMember retries by itself.
+// Drops the result of a change, because DirectoryMember retries a failed one by itself.
 Completion<absl::Status> Ignored() {
   return Completion<absl::Status>([](const absl::Status&) {});
 }

@@ -28,7 +28,7 @@ constexpr size_t kMostBehind = 1'000;
 constexpr size_t kMostBytesBehind = size_t{16} << 20;
 // For a lossless reader. Beyond it, the listener acknowledges no further message.
 constexpr size_t kMostLosslessBytes = size_t{64} << 20;
-// How long a stopping node waits for such a reader to take its queue.
+// Bounds a stop's wait for a lossless reader's queue, because that reader may have stopped reading.
 constexpr std::chrono::seconds kTimeToFlush{10};
 
 size_t MemoryOf(const HeardMessage& message) {
