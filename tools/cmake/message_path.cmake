@@ -51,7 +51,6 @@ if(GRID_UNITE)
     grid/actor/recipients.cc
     grid/actor/internal/send/actor_protocol.cc
     grid/actor/internal/send/call_operation.cc
-    grid/actor/internal/send/deliver_header.cc
     grid/actor/internal/send/message_carrier.cc
     grid/actor/internal/send/outbox.cc
     grid/actor/internal/send/target_queue.cc

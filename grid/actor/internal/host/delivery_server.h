@@ -12,10 +12,11 @@
 #include "grid/actor/actor_limits.h"
 #include "grid/actor/internal/actor_runtime.h"
 #include "grid/actor/internal/host/residents.h"
-#include "grid/actor/internal/send/deliver_header.h"
 #include "handlers/registrar.h"
 
 namespace grid::internal {
+
+struct DeliverHeader;
 
 class DeliveryServer : public std::enable_shared_from_this<DeliveryServer> {
  public:
