@@ -673,7 +673,7 @@ void Location::RemoveMissing(const Candidate& candidate, TargetFate fate) {
   if (!d.tracks_missing || (may_run && !of_patterns_))
     d.has_all &= d.fed() && !CanRefresh() && candidate.single_use;
   if (d.tracks_missing && d.missing.emplace(key, missing).second)
-    table_->missing().LookUp(weak_from_this(), candidate.target);
+    table_->LookUpMissing(weak_from_this(), candidate.target);
 }
 
 void Location::TrackMissing() {

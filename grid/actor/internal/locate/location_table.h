@@ -32,7 +32,6 @@
 #include "grid/actor/actor_stats.h"
 #include "grid/actor/internal/locate/change_feeds.h"
 #include "grid/actor/internal/locate/location.h"
-#include "grid/actor/internal/locate/missing_targets.h"
 #include "grid/actor/internal/locate/pattern_subscription.h"
 #include "grid/base/light_mutex.h"
 #include "grid/base/totals.h"
@@ -40,6 +39,8 @@
 #include "grid/membership/membership_view.h"
 
 namespace grid::internal {
+
+class MissingTargets;
 
 struct LocationTableOptions {
   Directory* directory;  // not used after Close
@@ -104,7 +105,8 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   // Asks the directory, and passes the answer to Location::OnResolved.
   void LookUp(std::shared_ptr<Location> location, const Selector& selector);
   ChangeFeeds& feeds() { return feeds_; }
-  MissingTargets& missing() { return *missing_; }
+  // Passes the answers to Location::OnMissingResolved.
+  void LookUpMissing(std::weak_ptr<Location> location, Target target);
   bool hosted() const { return hosted_; }  // see DirectoryBackend::IsHosted
   // Nothing: there are too many watches. A watch counts in ActorStats::watches.
   std::optional<Watcher> Watch(Location& location, const Selector& selector);
@@ -167,8 +169,7 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   Totals<ActorStats> counters_;
   std::array<Shard, kShards> shards_;
   ChangeFeeds feeds_{*this, options_.directory};
-  const std::shared_ptr<MissingTargets> missing_ =
-      std::make_shared<MissingTargets>(options_.directory, options_.alarms);
+  const std::shared_ptr<MissingTargets> missing_;
   const bool hosted_ = options_.directory->IsHosted();
   std::atomic<int> topic_uses_{0};
 
