@@ -6,7 +6,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/rejections.h"
-#include "grid/actor/internal/topics/republish.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/invariant.h"
 #include "handlers/delivery.h"
@@ -642,26 +641,7 @@ void PublisherCore::Close() {
   Pump(lock);
 }
 
-// --- Republish and statistics ---
-
-void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
-                              PublishCompletion completion) {
-  absl::Status refused = Check(message);
-  if (refused.ok() &&
-      (report.publication.publisher != id_ || report.publication.incarnation != incarnation_)) {
-    refused = NotSent(absl::InvalidArgumentError("report: it belongs to another publisher"));
-  }
-  if (to_ == nullptr) return completion(std::move(refused));
-  if (!refused.ok()) return context_->Complete(std::move(completion), std::move(refused));
-  message.publication = report.publication;
-  message.for_all = !audience_.grouped();
-  message.topic = audience_.topic();
-  const auto count = [self = shared_from_this()](uint64_t PublisherStats::*counter) {
-    const Lock lock(self->mutex_);
-    ++(self->stats_.*counter);
-  };
-  RepublishToFailed(to_, std::move(message), std::move(report), count, std::move(completion));
-}
+// --- Statistics ---
 
 PublisherStats PublisherCore::Stats() const {
   std::lock_guard lock(mutex_);

@@ -39,6 +39,18 @@
 
 namespace grid::internal {
 
+// The handle through which the publisher of `to` reaches an actor of Kind::subscriptions.
+std::shared_ptr<RecipientsCore> HandleByName(const RecipientsCore& to, const Name& actor);
+
+// The same publication, without a copy of its body.
+inline EncodedMessage SamePublication(const std::shared_ptr<const EncodedMessage>& message) {
+  return {.type = message->type,
+          .same = message,
+          .publication = message->publication,
+          .for_all = message->for_all,
+          .topic = message->topic};
+}
+
 class PublisherCore final : public StoppingPublisher,
                             public std::enable_shared_from_this<PublisherCore> {
  public:

@@ -1,4 +1,6 @@
-#include "grid/actor/internal/topics/republish.h"
+// Sends a publication again to the subscribers that its report lists as failed. It uses no queue of the
+// publisher. Any thread.
+#include "grid/actor/internal/topics/publisher_core.h"
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <map>
@@ -10,6 +12,9 @@
 
 namespace grid::internal {
 namespace {
+
+// Adds one to a counter of the publisher.
+using CountRepublished = std::function<void(uint64_t PublisherStats::*)>;
 
 // Starts one of several operations that share `cancellation`. `start` takes the operation's slot.
 void StartCancellable(Cancellation& cancellation, const auto& start) {
@@ -72,15 +77,6 @@ void RepublishSingly(const std::shared_ptr<const EncodedMessage>& message,
   }
 }
 
-}  // namespace
-
-std::shared_ptr<RecipientsCore> HandleByName(const RecipientsCore& to, const Name& actor) {
-  CallPolicy policy = to.policy();
-  // The directory may report a marker before the membership reports its host.
-  policy.wait_for_holder |= policy.hand_over.count() > 0;
-  return RecipientsCore::Make(to.context().shared_from_this(), actor.text(), policy, to.from());
-}
-
 void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage&& message,
                        PublishReport report, const CountRepublished& count,
                        PublishCompletion completion) {
@@ -138,6 +134,34 @@ void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage
     StartGatherAll(those, SamePublication(shared),
                    ResultsCompletion(asio::bind_cancellation_slot(slot, std::move(gathered))));
   });
+}
+
+}  // namespace
+
+std::shared_ptr<RecipientsCore> HandleByName(const RecipientsCore& to, const Name& actor) {
+  CallPolicy policy = to.policy();
+  // The directory may report a marker before the membership reports its host.
+  policy.wait_for_holder |= policy.hand_over.count() > 0;
+  return RecipientsCore::Make(to.context().shared_from_this(), actor.text(), policy, to.from());
+}
+
+void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
+                              PublishCompletion completion) {
+  absl::Status refused = Check(message);
+  if (refused.ok() &&
+      (report.publication.publisher != id_ || report.publication.incarnation != incarnation_)) {
+    refused = NotSent(absl::InvalidArgumentError("report: it belongs to another publisher"));
+  }
+  if (to_ == nullptr) return completion(std::move(refused));
+  if (!refused.ok()) return context_->Complete(std::move(completion), std::move(refused));
+  message.publication = report.publication;
+  message.for_all = !audience_.grouped();
+  message.topic = audience_.topic();
+  const auto count = [self = shared_from_this()](uint64_t PublisherStats::*counter) {
+    const Lock lock(self->mutex_);
+    ++(self->stats_.*counter);
+  };
+  RepublishToFailed(to_, std::move(message), std::move(report), count, std::move(completion));
 }
 
 }  // namespace grid::internal

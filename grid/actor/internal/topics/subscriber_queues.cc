@@ -6,7 +6,6 @@
 
 #include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/send/delivery_order.h"
-#include "grid/actor/internal/topics/republish.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 

@@ -6,7 +6,6 @@
 #include <tuple>
 
 #include "grid/actor/internal/send/actor_protocol.h"
-#include "grid/actor/internal/topics/republish.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 #include "handlers/recycling_new.h"
