@@ -4,24 +4,29 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_ACTOR_RUNTIME_H_
 #define GRID_GRID_ACTOR_INTERNAL_ACTOR_RUNTIME_H_
 
+#include <algorithm>
 #include <atomic>
 #include <boost/asio/io_context.hpp>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
+#include <mutex>
 #include <utility>
 
+#include "absl/base/thread_annotations.h"
 #include "grid/actor/actor_limits.h"
 #include "grid/actor/actor_options.h"
 #include "grid/actor/actor_stats.h"
 #include "grid/actor/internal/host/hook_permits.h"
 #include "grid/actor/internal/host/letter_ledger.h"
-#include "grid/actor/internal/host/restart_pauses.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
+#include "grid/directory/name.h"
 #include "grid/loop/alarms.h"
 #include "grid/loop/call_gate.h"
 
@@ -34,6 +39,42 @@ namespace internal {
 inline void Count(std::atomic_ref<uint64_t> counter, uint64_t by = 1) {
   counter.fetch_add(by, std::memory_order_relaxed);
 }
+
+// How long a supervisor must wait before it starts an actor on this member again. The
+// member keeps the count, because only it knows why an actor has ended. Any thread.
+class RestartPauses {
+ public:
+  // `futile`: the actor has ended by itself, and has handled no message.
+  void OnEnd(const Name& name, bool futile, TimePoint began, TimePoint now) {
+    std::lock_guard lock(mutex_);
+    if (next_sweep_ <= now) {
+      next_sweep_ = now + kRemembered;
+      std::erase_if(pauses_, [now](const auto& one) { return one.second.end + kRemembered < now; });
+    }
+    if (futile && now - began < kLongest) {
+      Pause& pause = pauses_[name];
+      pause = {now + pause.next, std::clamp<Duration>(2 * pause.next, kShortest, kLongest)};
+    } else {
+      pauses_.erase(name);
+    }
+  }
+  Duration Left(const Name& name, TimePoint now) {
+    std::lock_guard lock(mutex_);
+    const auto found = pauses_.find(name);
+    return found == pauses_.end() ? Duration(0) : std::max(found->second.end, now) - now;
+  }
+
+ private:
+  static constexpr std::chrono::milliseconds kShortest{10}, kLongest{1'000}, kRemembered{5'000};
+  struct Pause {
+    TimePoint end;
+    Duration next{0};
+  };
+
+  std::mutex mutex_;
+  std::map<Name, Pause> pauses_ ABSL_GUARDED_BY(mutex_);
+  TimePoint next_sweep_ ABSL_GUARDED_BY(mutex_);
+};
 
 struct ActorRuntime {
   ActorRuntime(boost::asio::io_context& control_io, boost::asio::io_context& threads_io,

@@ -14,7 +14,6 @@
 #include <vector>
 
 #include "grid/actor/internal/supervise/kind_host.h"
-#include "grid/actor/internal/supervise/member_caller.h"
 #include "grid/actor/internal/supervise/patrol.h"
 #include "grid/actor/internal/supervise/starter_access.h"
 #include "grid/actor/kind_starter.h"

@@ -4,6 +4,7 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_HOST_RESIDENTS_H_
 #define GRID_GRID_ACTOR_INTERNAL_HOST_RESIDENTS_H_
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <chrono>
@@ -24,15 +25,46 @@
 #include "absl/strings/string_view.h"
 #include "grid/actor/internal/host/arrival_order.h"
 #include "grid/actor/internal/host/remembered_calls.h"
-#include "grid/actor/internal/host/trusted_callers.h"
 #include "grid/actor/internal/send/message_carrier.h"
 #include "grid/actor/letter.h"
+#include "grid/base/host_url.h"
 #include "grid/base/light_mutex.h"
 #include "grid/directory/entry.h"
 #include "grid/directory/name.h"
 #include "grid/loop/alarms.h"
+#include "handlers/context.h"
+#include "handlers/internal/subject.h"
 
 namespace grid::internal {
+
+// Matches callers against ActorOptions::trusted_callers. Immutable; any thread.
+class TrustedCallers {
+ public:
+  TrustedCallers() = default;
+  explicit TrustedCallers(const std::vector<std::string>& entries) {
+    for (const std::string& entry : entries) {
+      const bool subject = IsSubjectForm(entry);
+      entries_.push_back({subject, subject ? NormalSubject(entry) : NormalName(entry)});
+    }
+  }
+
+  // An empty list has all callers.
+  bool Has(const Caller& caller) const {
+    if (entries_.empty()) return true;
+    const std::string subject = NormalSubject(caller.tls_subject);
+    return std::any_of(entries_.begin(), entries_.end(), [&](const Entry& entry) {
+      return entry.text == (entry.is_subject ? subject : caller.host);
+    });
+  }
+
+ private:
+  struct Entry {
+    bool is_subject;
+    std::string text;
+  };
+
+  std::vector<Entry> entries_;
+};
 
 // A letter for one target of this process.
 struct LocalDelivery {

@@ -20,7 +20,10 @@ struct PatternSubscription {
   enum class Fate : uint8_t { kUnknown, kCrashed, kMoving, kUnsubscribed };
 
   explicit PatternSubscription(std::string_view pattern) : text(pattern) {}
-  void Learn(Fate news);
+  void Learn(Fate news) {
+    for (Fate known = fate; known < news && !fate.compare_exchange_weak(known, news);) {
+    }
+  }
 
   const std::string text;
   std::atomic<Fate> fate{Fate::kUnknown};
@@ -33,7 +36,14 @@ class BacklogShare {
 
   // Counts the topic's `queued` bytes. Adds `more` and returns true if the sum stays within `limit`.
   bool Reserve(const std::shared_ptr<PatternSubscription>& of, size_t queued, size_t more,
-               size_t limit);
+               size_t limit) {
+    Release();
+    of_ = of;
+    const bool fits = of->backlog_bytes + queued + more <= limit;
+    bytes_ = queued + (fits ? more : 0);
+    of->backlog_bytes += bytes_;
+    return fits;
+  }
   // Must be called when the topic's queue is empty.
   void Release() {
     if (of_ != nullptr) std::exchange(of_, nullptr)->backlog_bytes -= bytes_;

@@ -11,7 +11,6 @@
 #include "grid/actor/internal/send/forwarding.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/actor/internal/supervise/kind_host.h"
-#include "grid/actor/internal/supervise/member_caller.h"
 #include "grid/actor/internal/supervise/neighbour_counts.h"
 #include "grid/actor/internal/supervise/start_failures.h"
 #include "grid/actor/internal/supervise/starter_access.h"

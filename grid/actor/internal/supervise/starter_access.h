@@ -3,19 +3,37 @@
 #define GRID_GRID_ACTOR_INTERNAL_SUPERVISE_STARTER_ACCESS_H_
 
 #include <boost/asio/io_context.hpp>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <string>
 
+#include "absl/status/statusor.h"
 #include "grid/actor/internal/send/callee_starter.h"
 #include "grid/actor/internal/supervise/kind_host.h"
-#include "grid/actor/internal/supervise/member_caller.h"
+#include "grid/actor/internal/supervise/start_protocol.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/manager.h"
 #include "grid/membership/internal/published_view.h"
+#include "handlers/completion.h"
 
 namespace grid::internal {
+
+// Asks a member to start or stop an actor, for KindStarter. Any thread.
+class MemberCaller {
+ public:
+  virtual ~MemberCaller() = default;
+  // Complete with the member's answer, or with why it was not reached, with its delivery class;
+  // perhaps inside the call.
+  virtual void Start(const std::string& member, const StartMessage& message,
+                     std::chrono::milliseconds timeout,
+                     Completion<absl::StatusOr<StartAnswer>> completion) = 0;
+  virtual void Stop(const std::string& member, const StopMessage& message,
+                    std::chrono::milliseconds timeout,
+                    Completion<absl::StatusOr<StopAnswer>> completion) = 0;
+};
 
 struct KindStarterOptions {
   // Runs the starter, and its destructor. It must exist until the manager has stopped.
