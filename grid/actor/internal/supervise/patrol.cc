@@ -30,6 +30,9 @@ namespace internal {
 // says otherwise.
 class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
  public:
+  // A count beyond this is an error, and changes nothing.
+  static constexpr size_t kMaxCount = 100'000;
+
   PatrolCore(Directory& directory, Membership& members, KindStarter& starter, PatrolOptions options,
              Name name)
       : directory_(directory),
@@ -61,6 +64,13 @@ class PatrolCore final : public std::enable_shared_from_this<PatrolCore> {
   }
 
  private:
+  // How long a surplus actor may take to process the messages in its mailbox before it is killed.
+  static constexpr std::chrono::seconds kDrain{30};
+  // The pause before a failed start or stop is retried.
+  static constexpr BackOff kBackOff{.first = std::chrono::seconds(1),
+                                    .most = std::chrono::seconds(30)};
+  static constexpr size_t kMaxUnderWay = 64;  // starts and stops at a time; others wait
+
   // A watch of the directory.
   struct Watch {
     const char* what;  // for the log
@@ -317,12 +327,12 @@ bool PatrolCore::UpdateDesired() {
     const MembershipView& view = *members;
     const size_t count =
         each_member_ ? MembersFor(options_.path, With(), view).size() : count_(view);
-    if (count <= options_.max_count) {
+    if (count <= kMaxCount) {
       totals_[&PatrolStats::desired] = count;
       counted_ = true;
       return true;
     }
-    error = absl::StrCat(count, ", more than max_count, ", options_.max_count);
+    error = absl::StrCat(count, ", more than max_count, ", kMaxCount);
   } catch (const std::exception& exception) {
     error = exception.what();
   } catch (...) {
@@ -375,7 +385,7 @@ void PatrolCore::Confirm(size_t index) {
 bool PatrolCore::HasRoom() const {
   // A watch that falls behind by max_watch_events sends all entries again, so work keeps its pace.
   constexpr size_t kMaxUnconfirmed = 512;
-  return under_way_ < options_.max_under_way && unconfirmed_.size() < kMaxUnconfirmed;
+  return under_way_ < kMaxUnderWay && unconfirmed_.size() < kMaxUnconfirmed;
 }
 
 bool PatrolCore::Take(const Name& name) {
@@ -413,7 +423,7 @@ void PatrolCore::Finish(const Name& name, const char* what, const absl::Status& 
     }
     const double random = std::uniform_real_distribution<double>(0, 1)(random_);
     ++work.failures;
-    work.next = options_.clock->Now() + options_.back_off.Pause(work.failures + 1, random);
+    work.next = options_.clock->Now() + kBackOff.Pause(work.failures + 1, random);
   }
   paused_.emplace(work.next, index);
   if (work.reported) Confirm(index);
@@ -487,7 +497,7 @@ void PatrolCore::StartOne(const Name& name, const std::string& on) {
   StartRequest request{.name = name,
                        .placement = std::move(placement),
                        .parameters = options_.parameters,
-                       .policy = options_.start,
+                       .policy = {.deadline = std::chrono::seconds(10), .back_off = {}},
                        .running = running_,
                        .supervised = true};
   starter_.Start(std::move(request),
@@ -508,8 +518,8 @@ void PatrolCore::StopOne(const Entry& entry) {
                       .member = entry.member,
                       .epoch = entry.epoch,
                       .mode = StopMode::kAfterQueue,
-                      .limit = options_.drain,
-                      .timeout = options_.drain + options_.stop_timeout};
+                      .limit = kDrain,
+                      .timeout = kDrain + std::chrono::seconds(60)};
   starter_.Stop(std::move(request),
                 BindTo(io(), IfAlive(this, &PatrolCore::OnStopped, term_, entry.name)));
 }
@@ -555,29 +565,12 @@ Patrol::Patrol(std::shared_ptr<internal::PatrolCore> core) : core_(std::move(cor
 
 absl::StatusOr<std::unique_ptr<Patrol>> Patrol::Make(Directory& directory, Membership& members,
                                                      KindStarter& starter, PatrolOptions options) {
-  const auto refused = [](const char* field, const char* range) {
-    return absl::InvalidArgumentError(absl::StrCat("PatrolOptions::", field, " must be ", range));
-  };
-  const auto day = std::chrono::hours(24);
-  if (options.io == nullptr) return refused("io", "set");
-  if (options.count == nullptr && !options.each_member) return refused("count", "set");
-  if (options.period < std::chrono::milliseconds(1) || options.period > day) {
-    return refused("period", "1 ms to a day");
-  }
-  if (options.drain < std::chrono::milliseconds(0) || options.drain > day) {
-    return refused("drain", "0 to a day");
-  }
-  if (options.stop_timeout < std::chrono::milliseconds(1) || options.stop_timeout > day) {
-    return refused("stop_timeout", "1 ms to a day");
-  }
-  if (options.max_under_way < 1) return refused("max_under_way", "at least 1");
-  absl::Status status = options.start.Check();
-  status.Update(CheckStartParameters(options.parameters));
+  absl::Status status = CheckStartParameters(options.parameters);
   if (options.placement.has_value()) status.Update(options.placement->Check());
   absl::StatusOr<Name> name = PatrolName(options.path);
   status.Update(name.status());
   // The longest of the names that it may ever start.
-  status.Update(PatrolledName(options.path, options.max_count).status());
+  status.Update(PatrolledName(options.path, internal::PatrolCore::kMaxCount).status());
   if (!status.ok()) return status;
   if (options.clock == nullptr) options.clock = RealClock();
   options.log = internal::GuardedLog(options.log);

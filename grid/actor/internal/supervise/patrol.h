@@ -64,19 +64,7 @@ struct PatrolOptions {
   std::optional<Placement> placement = {};
   StartParameters parameters = {};
 
-  std::chrono::milliseconds period{1'000};  // 1 ms to a day
-  // How long a surplus actor may take to process the messages in its mailbox before it is killed.
-  // With 0 it is never killed, and the stop request is repeated every `stop_timeout`.
-  std::chrono::milliseconds drain{30'000};
-  std::chrono::milliseconds stop_timeout{60'000};
-  // For one start, including its attempts at several members.
-  CallPolicy start = {.deadline = std::chrono::milliseconds(10'000), .back_off = {}};
-  // The pause before a failed start or stop is retried.
-  BackOff back_off = {.first = std::chrono::milliseconds(1'000),
-                      .most = std::chrono::milliseconds(30'000)};
-
-  size_t max_count = 100'000;  // a count beyond it is an error, and changes nothing
-  size_t max_under_way = 64;   // starts and stops at a time; others wait
+  std::chrono::milliseconds period{1'000};  // positive
 
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
   std::shared_ptr<LogSink> log = nullptr;  // null: DefaultLog
@@ -90,7 +78,7 @@ struct PatrolOptions {
 
 class Patrol {
  public:
-  // kInvalidArgument names the option.
+  // kInvalidArgument: the parameters or the placement are invalid, or the path is too long.
   static absl::StatusOr<std::unique_ptr<Patrol>> Make(Directory& directory, Membership& members,
                                                       KindStarter& starter, PatrolOptions options);
   ~Patrol();

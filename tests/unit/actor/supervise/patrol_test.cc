@@ -371,21 +371,17 @@ TEST_F(PatrolTest, SingletonDoesNotWaitForMembers) {
   EXPECT_EQ(Names(), Workers(1));
 }
 
-TEST_F(PatrolTest, BadOptionsAreNamed) {
+TEST_F(PatrolTest, InvalidPlacementOrParametersAreRefused) {
   Process& a = Start("a", {});
   const auto refused = [&](std::function<void(PatrolOptions&)> change) {
     PatrolOptions options{.io = &io_, .path = *Path::Parse("a/b"), .count = Count(1)};
     change(options);
     return std::string(Patrol::Make(*a.names, *a.members, *a.starter, options).status().message());
   };
-  EXPECT_EQ(refused([](PatrolOptions& o) { o.io = nullptr; }), "PatrolOptions::io must be set");
-  EXPECT_EQ(refused([](PatrolOptions& o) { o.count = nullptr; }),
-            "PatrolOptions::count must be set");
-  EXPECT_EQ(refused([](PatrolOptions& o) { o.period = milliseconds(0); }),
-            "PatrolOptions::period must be 1 ms to a day");
-  EXPECT_EQ(refused([](PatrolOptions& o) { o.max_under_way = 0; }),
-            "PatrolOptions::max_under_way must be at least 1");
-  EXPECT_NE(refused([](PatrolOptions& o) { o.start.attempts = 0; }), "");
+  EXPECT_NE(refused([](PatrolOptions& o) { o.placement = Placement::On(""); }), "");
+  EXPECT_NE(
+      refused([](PatrolOptions& o) { o.parameters["k"].resize(kMaxAttributeValueBytes + 1, 'x'); }),
+      "");
   EXPECT_EQ(refused([](PatrolOptions&) {}), "");
 }
 
