@@ -37,11 +37,12 @@ const std::string& ActorSystem::self() const { return core_->self(); }
 
 Recipients ActorSystem::To(Selector selector, Routing routing, CallPolicy policy,
                            std::optional<Name> from) const {
-  return core_->To(std::move(selector), std::move(routing), policy, std::move(from));
+  return Recipients(internal::RecipientsCore::Make(core_->context(), std::move(selector),
+                                                   std::move(routing), policy, std::move(from)));
 }
 
 Recipients ActorSystem::To(std::string_view name, CallPolicy policy) const {
-  return core_->To(name, policy);
+  return Recipients(internal::RecipientsCore::Make(core_->context(), name, policy, std::nullopt));
 }
 
 Publisher ActorSystem::Topic(std::string_view path) const {

@@ -10,20 +10,15 @@
 
 namespace grid::internal {
 
-template <typename Function>
-class FunctionSink final : public OutcomeSink, public RecyclingNew<FunctionSink<Function>> {
- public:
-  explicit FunctionSink(Function function) : function_(std::move(function)) {}
-  void Complete(LetterOutcome outcome) override { function_(std::move(outcome)); }
-
- private:
-  Function function_;
-};
-
 // Calls `function(LetterOutcome)` as OutcomeSink::Complete says.
 template <typename Function>
 ReplyToken ReplyTo(Function function) {
-  return ReplyToken(std::make_unique<FunctionSink<Function>>(std::move(function)));
+  struct Sink final : OutcomeSink, RecyclingNew<Sink> {
+    explicit Sink(Function its) : function(std::move(its)) {}
+    void Complete(LetterOutcome outcome) override { function(std::move(outcome)); }
+    Function function;
+  };
+  return ReplyToken(std::make_unique<Sink>(std::move(function)));
 }
 
 // Makes `reply` show its outcome to `observe(const LetterOutcome&)` before the sender gets it.

@@ -83,7 +83,8 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
 
   bool Put(Letter&& letter) override;
   bool PutAtOnce(Letter& letter) override;
-  size_t waiting() final;
+  // Letters that wait in it for their turn, and for room.
+  size_t waiting();
   double fill() override {
     return static_cast<double>(waiting()) / static_cast<double>(mailbox_.capacity);
   }

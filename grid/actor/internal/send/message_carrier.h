@@ -43,8 +43,6 @@ class LetterBox {
   virtual bool PutAtOnce(Letter& /*letter*/) { return false; }
   // How much of its capacity is used, from 0 to 1.
   virtual double fill() { return 0; }
-  // Letters that wait in it for their turn, and for room.
-  virtual size_t waiting() { return 0; }
   // Whether the library has begun to stop an actor with a stop hook. It serves until it has a permit.
   virtual bool retiring() const { return false; }
 };

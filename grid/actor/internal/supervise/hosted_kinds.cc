@@ -84,14 +84,6 @@ Placement PlacementOf(const MembershipView& view, const Path& kind) {
   return placement;
 }
 
-bool IsStartedByCalls(const MembershipView& view, const Path& kind) {
-  return AnyLists(view, Member::kStartedByCalls, kind);
-}
-
-bool IsSupervised(const MembershipView& view, const Path& kind) {
-  return AnyLists(view, Member::kSupervised, kind);
-}
-
 absl::StatusOr<KindTable> ExtendedKinds(KindTable hosted, const KindTable& added) {
   for (const auto& [path, kind] : added.kinds()) {
     const Kind* const old = hosted.Find(kind.path);
@@ -132,7 +124,7 @@ bool KindHosts::IsStartedByCalls(const Name& name) const {
   // The kind's last host may have left so recently that it can be expected back.
   if (HostsLeft(name).has_value()) return true;
   const std::shared_ptr<const MembershipView> view = members_.View();
-  return internal::IsStartedByCalls(*view, KindPathOf(*view, name));
+  return AnyLists(*view, Member::kStartedByCalls, KindPathOf(*view, name));
 }
 
 bool KindHosts::IsKeptRunning(const Name& name) const {
@@ -144,7 +136,7 @@ bool KindHosts::IsKeptRunning(const Name& name) const {
   size_t index = 0;
   if (!absl::SimpleAtoi(key, &index) || absl::StrCat(index) != key) return false;
   // Only a host can compute the count.
-  if (kind == nullptr) return IsSupervised(*view, path);
+  if (kind == nullptr) return AnyLists(*view, Member::kSupervised, path);
   if (kind->activation.each_member()) return index < view->members.size();
   if (kind->activation.count() == nullptr) return false;
   try {

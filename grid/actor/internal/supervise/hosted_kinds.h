@@ -21,8 +21,6 @@ namespace grid::internal {
 Path KindPathOf(const MembershipView& view, const Name& name);
 // Spread, unless a host states another one. Of several, the host that has started last decides.
 Placement PlacementOf(const MembershipView& view, const Path& kind);
-bool IsStartedByCalls(const MembershipView& view, const Path& kind);
-bool IsSupervised(const MembershipView& view, const Path& kind);
 
 // The kinds of a running host after `added`. Errors: those of KindTable::Add, and kFailedPrecondition
 // for a replacement that would need another supervisor.

@@ -323,7 +323,6 @@ KindHost::~KindHost() { core_->Close(); }
 
 const KindTable& KindHost::kinds() const { return core_->kinds(); }
 absl::Status KindHost::Add(const KindTable& kinds) { return core_->Add(kinds); }
-const std::string& KindHost::self() const { return core_->self(); }
 KindHostStats KindHost::Stats() const { return core_->Stats(); }
 void KindHost::Refuse(absl::Status why) { core_->Refuse(std::move(why)); }
 

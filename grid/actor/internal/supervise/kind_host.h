@@ -54,7 +54,6 @@ class KindHost {
   // Hosts these kinds too, all or none. Errors: those of KindTable::Add, and
   // kFailedPrecondition if a new version changes how its actors are supervised.
   absl::Status Add(const KindTable& kinds);
-  const std::string& self() const;
   KindHostStats Stats() const;
 
   // Registers handlers 232, 233 and 236. Errors: those of Registrar::RegisterSingle.

@@ -80,11 +80,6 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // Holds the name of `box` until that has stopped.
   void Subscribe(const std::shared_ptr<SubscriptionBox>& box, std::string_view filter,
                  const std::vector<std::string>& trusted_callers);
-  Recipients To(Selector selector, Routing routing, const CallPolicy& policy,
-                std::optional<Name> from) const;
-  Recipients To(std::string_view name, const CallPolicy& policy) const {
-    return Recipients(RecipientsCore::Make(context_, name, policy, std::nullopt));
-  }
   const std::shared_ptr<RecipientsContext>& context() const { return context_; }
   TopicTable& publishers() { return publishers_; }
   ResidentList All(const Path& path = Path::Root()) const;
