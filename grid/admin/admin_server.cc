@@ -74,8 +74,6 @@ std::optional<Request> HttpRequestOf(const AdminRequest& mounted) {
   return request;
 }
 
-}  // namespace
-
 // A connection that is closed when a read or a write takes longer than kIdle.
 class AdminConnection {
  public:
@@ -120,14 +118,17 @@ class AdminConnection {
   beast::flat_buffer buffer_;
 };
 
-class AdminServer::Impl {
+class AdminServerImpl final : public AdminServer {
  public:
-  explicit Impl(AllowedSites allowed) : allowed_(allowed), allowed_mounted_(std::move(allowed)) {
+  explicit AdminServerImpl(AllowedSites allowed)
+      : allowed_(allowed), allowed_mounted_(std::move(allowed)) {
     allowed_mounted_.checks_host = !allowed_mounted_.hosts.empty();
     IoStrand::Of(io_).AssumeOneThread();
   }
 
-  void Stop() {
+  ~AdminServerImpl() override { Stop(); }
+
+  void Stop() override {
     if (!thread_.joinable()) return;
     asio::post(io_, [this] {
       closing_ = true;
@@ -140,11 +141,11 @@ class AdminServer::Impl {
     thread_.join();
   }
 
-  void Respond(AdminRequest request, std::function<bool(AdminResponse)> respond) {
+  void Respond(AdminRequest request, std::function<bool(AdminResponse)> respond) override {
     asio::co_spawn(io_, ServeMounted(std::move(request), std::move(respond)), asio::detached);
   }
 
-  absl::Status Listen(const std::string& text) {
+  absl::Status Bind(const std::string& text) {
     if (text.empty()) return absl::OkStatus();
     const absl::StatusOr<ListenAddress> address = ParseListenAddress(text);
     if (!address.ok()) return address.status();
@@ -156,7 +157,7 @@ class AdminServer::Impl {
     return absl::UnavailableError(absl::StrCat("can't listen on ", text, ": ", error.message()));
   }
 
-  void Start(Handler handler) {
+  void Start(Handler handler) override {
     handler_ = std::move(handler);
     for (tcp::acceptor& acceptor : acceptors_) {
       asio::co_spawn(io_, AcceptAll(acceptor), asio::detached);
@@ -164,8 +165,8 @@ class AdminServer::Impl {
     thread_ = internal::NamedThread("grid-admin", [this] { io_.run(); });
   }
 
-  asio::any_io_executor executor() { return io_.get_executor(); }
-  bool open_to_all() const { return open_to_all_; }
+  asio::any_io_executor executor() override { return io_.get_executor(); }
+  bool open_to_all() const override { return open_to_all_; }
 
  private:
   error_code ListenEverywhere(uint16_t port) {
@@ -296,22 +297,13 @@ class AdminServer::Impl {
   std::thread thread_;
 };
 
+}  // namespace
+
 absl::StatusOr<std::unique_ptr<AdminServer>> AdminServer::Listen(const std::string& address,
                                                                  AllowedSites allowed) {
-  auto impl = std::make_unique<Impl>(std::move(allowed));
-  if (absl::Status status = impl->Listen(address); !status.ok()) return status;
-  return std::unique_ptr<AdminServer>(new AdminServer(std::move(impl)));
+  auto server = std::make_unique<AdminServerImpl>(std::move(allowed));
+  if (absl::Status status = server->Bind(address); !status.ok()) return status;
+  return server;
 }
-
-AdminServer::AdminServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-AdminServer::~AdminServer() { Stop(); }
-
-void AdminServer::Start(Handler handler) { impl_->Start(std::move(handler)); }
-void AdminServer::Stop() { impl_->Stop(); }
-void AdminServer::Respond(AdminRequest request, std::function<bool(AdminResponse)> respond) {
-  impl_->Respond(std::move(request), std::move(respond));
-}
-asio::any_io_executor AdminServer::executor() const { return impl_->executor(); }
-bool AdminServer::open_to_all() const { return impl_->open_to_all(); }
 
 }  // namespace grid::admin

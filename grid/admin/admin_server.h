@@ -30,31 +30,23 @@ class AdminServer {
   // there is no port, and only Respond serves pages.
   static absl::StatusOr<std::unique_ptr<AdminServer>> Listen(const std::string& address,
                                                              AllowedSites allowed);
-  ~AdminServer();
-  AdminServer(const AdminServer&) = delete;
-  AdminServer& operator=(const AdminServer&) = delete;
+  virtual ~AdminServer() = default;
 
   // Once. Requests that pass ReadPageRequest reach the handler, with a body of at most 4 KiB. A
   // connection is closed after 10 s without a request. Readers can't crowd out a health check: at
   // most 32 of them get pages without end, and beyond 128 connections a new one replaces the other
   // connection whose last request is the oldest.
-  void Start(Handler handler);
+  virtual void Start(Handler handler) = 0;
 
   // The destructor calls it, too. Whatever else runs on `executor` must be made to end first.
-  void Stop();
+  virtual void Stop() = 0;
 
   // As Admin::Respond.
-  void Respond(AdminRequest request, std::function<bool(AdminResponse)> respond);
+  virtual void Respond(AdminRequest request, std::function<bool(AdminResponse)> respond) = 0;
 
   // For what is to run on the server's thread beside it.
-  boost::asio::any_io_executor executor() const;
-  bool open_to_all() const;  // on every address of this machine
-
- private:
-  class Impl;
-  explicit AdminServer(std::unique_ptr<Impl> impl);
-
-  std::unique_ptr<Impl> impl_;
+  virtual boost::asio::any_io_executor executor() = 0;
+  virtual bool open_to_all() const = 0;  // on every address of this machine
 };
 
 }  // namespace grid::admin

@@ -1,4 +1,5 @@
 // ClusterHistory: what the members of a cluster have done in the last ten minutes, ten seconds at a time.
+// RecentReports: the same in detail, for the console's last period.
 //
 //   history.Add(reports, clock->Now());      // as often as there are some
 //   boost::json::object drawn = history.Json();
@@ -15,14 +16,12 @@
 #include <string>
 #include <vector>
 
+#include <boost/json/array.hpp>
+#include <utility>
 #include "grid/base/clock.h"
-#include "grid/base/durations.h"
 #include "grid/node/reports/member_report.h"
 
 namespace grid::admin {
-
-// Of the requests that a member has served for the program.
-Durations ServedDurations(const internal::MemberReport& done);
 
 class ClusterHistory {
  public:
@@ -60,6 +59,24 @@ class ClusterHistory {
   TimePoint at_;
   std::deque<Period> periods_;
   std::map<std::string, TimePoint> timing_out_;  // by title: when that was last seen
+};
+
+// What the members have done in the console's last period, as JSON.
+//
+// No call of a slow handler ends in most periods. Such a handler keeps the durations that were measured
+// last, for a minute or while it has calls in flight.
+class RecentReports {
+ public:
+  // `done`: the work of the period that ends `at`.
+  void Set(const internal::MemberReports& done, TimePoint at);
+
+  // The members of CallsJson, each with the "duration_us" of the program's requests. A member or
+  // handler that keeps earlier durations has them in "last_duration_us", with their "age_seconds".
+  const boost::json::array& json() const { return json_; }
+
+ private:
+  boost::json::array json_;
+  std::map<std::string, std::pair<boost::json::object, TimePoint>> measured_;
 };
 
 }  // namespace grid::admin

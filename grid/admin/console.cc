@@ -71,9 +71,8 @@ std::string TextIn(const json::value& value, const char* key) {
 // Empty where there is nothing to tell.
 std::string EventOf(const internal::TracedCalls& ended) {
   if (ended.calls.empty() && ended.problems.empty() && ended.missed == 0) return "";
-  json::array calls, problems;
+  json::array calls, problems(ended.problems.begin(), ended.problems.end());
   for (const internal::TracedCall& call : ended.calls) calls.push_back(CallJson(call));
-  for (const std::string& problem : ended.problems) problems.emplace_back(problem);
   const json::object event = {
       {"calls", std::move(calls)}, {"missed", ended.missed}, {"problems", std::move(problems)}};
   return absl::StrCat("data: ", SerializeJson(event), "\n\n");

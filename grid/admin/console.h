@@ -13,7 +13,6 @@
 #include "grid/admin/admin_server.h"
 #include "grid/admin/cluster_history.h"
 #include "grid/admin/operations.h"
-#include "grid/admin/recent_reports.h"
 #include "grid/admin/subject.h"
 #include "grid/base/clock.h"
 #include "grid/directory/directory.h"

@@ -293,9 +293,8 @@ json::object StatsToJson(const NodeStats& node) {
   for (const IoThreadStats& thread : stats.io_threads) {
     threads.push_back({{"cpu_seconds", thread.cpu_seconds}, {"busy", thread.busy}});
   }
-  json::array problems;
-  for (const std::string& problem : stats.setting_problems) problems.emplace_back(problem);
-  out["setting_problems"] = std::move(problems);
+  out["setting_problems"] =
+      json::array(stats.setting_problems.begin(), stats.setting_problems.end());
   out["served"] = HandlersToJson(stats.served);
   out["called"] = HandlersToJson(stats.called);
   Add(node.directory, DirectoryMetrics(), out);

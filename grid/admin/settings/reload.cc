@@ -10,12 +10,20 @@
 #include <utility>
 #include <vector>
 
+#include <memory>
+#include <mutex>
+#include "absl/base/thread_annotations.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/admin/settings/node_flags.h"
+#include "grid/admin/settings/yaml_scan.h"
 #include "grid/admin/settings/yaml_text.h"
 #include "grid/base/escape.h"
 #include "grid/base/host_url.h"
+#include "grid/base/text_file.h"
+#include "grid/base/watched_setting.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/internal/user_code.h"
 
@@ -54,6 +62,75 @@ bool DropsPeers(const ParsedFlags& fresh, const std::set<std::string>& before) {
 }
 
 }  // namespace
+
+// Whether the flags and the file of --config are in force. Thread-safe.
+//
+// Unlike other files, this one is applied only by a reload. The start and the reload log their own
+// findings, so this logs only that the file has changed.
+class ConfigurationState final : public internal::WatchedSetting {
+ public:
+  // `path` may be empty. `warnings`: those of the start.
+  ConfigurationState(std::string path, std::vector<std::string> warnings,
+                     std::shared_ptr<Clock> clock, std::shared_ptr<LogSink> log)
+      : WatchedSetting(std::move(clock), NullLog()),
+        path_(std::move(path)),
+        changes_log_(internal::GuardedLog(std::move(log))),
+        applied_(Read()),
+        warnings_(std::move(warnings)) {}
+
+  // Before a reload reads the file: its text, for the functions below.
+  std::optional<std::string> Read() const {
+    if (path_.empty()) return std::nullopt;
+    absl::StatusOr<internal::TextFile> file = internal::ReadTextFile(path_, kMaxYamlBytes);
+    return file.ok() ? std::optional(std::move(file->text)) : std::nullopt;
+  }
+
+  // `fault`: why a part of `text` is not in force.
+  void OnApplied(std::optional<std::string> text, absl::Status fault,
+                 std::vector<std::string> warnings) {
+    const std::lock_guard lock(mutex_);
+    applied_ = std::move(text);
+    partly_applied_ = std::move(fault);
+    refusal_ = absl::OkStatus();
+    warnings_ = std::move(warnings);
+    Refresh(When::kNow);
+  }
+
+  void OnRefused(std::optional<std::string> text, absl::Status why) {
+    const std::lock_guard lock(mutex_);
+    refused_ = std::move(text);
+    refusal_ = std::move(why);
+    Refresh(When::kNow);
+  }
+
+ private:
+  void Update(When when, internal::SettingState& state) override
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    const absl::StatusOr<internal::FileVersion> version = internal::LookAtFile(path_);
+    const bool same_file = std::exchange(version_, version) == version;
+    if (same_file && when == When::kIfDue && state.fault.ok()) return;
+    state.warnings = warnings_;
+    const std::optional<std::string> text = Read();
+    if (!refusal_.ok() && text == refused_) {
+      state.fault = refusal_;
+    } else if (text == applied_) {
+      state.fault = partly_applied_;
+    } else {
+      const absl::Status changed = absl::FailedPreconditionError(
+          absl::StrCat(path_, " has changed; reload the node to apply it"));
+      if (std::exchange(state.fault, changed) == changed) return;
+      changes_log_->Log(LogLevel::kInfo, std::string(changed.message()));
+    }
+  }
+
+  const std::string path_;
+  const std::shared_ptr<LogSink> changes_log_;
+  absl::StatusOr<internal::FileVersion> version_ ABSL_GUARDED_BY(mutex_);  // at the last check
+  // Nothing if it is no readable file.
+  std::optional<std::string> applied_ ABSL_GUARDED_BY(mutex_), refused_ ABSL_GUARDED_BY(mutex_);
+  absl::Status partly_applied_ ABSL_GUARDED_BY(mutex_), refusal_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::string> warnings_ ABSL_GUARDED_BY(mutex_);
+};
 
 Reloader::Reloader(const Settings& settings, Node& node)
     : settings_(settings),

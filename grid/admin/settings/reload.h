@@ -10,12 +10,13 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "grid/admin/settings/configuration_state.h"
 #include "grid/admin/settings/program_flags.h"
 #include "grid/node.h"
 #include "grid/settings.h"
 
 namespace grid::admin {
+
+class ConfigurationState;
 
 class Reloader {
  public:

@@ -4,8 +4,6 @@
 
 #include <boost/json/serialize.hpp>
 
-#include "grid/admin/recent_reports.h"
-
 namespace grid::admin {
 namespace {
 
