@@ -1,7 +1,9 @@
 #include "grid/http/gateway.h"
 
+#include <utility>
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/placement.h"
 #include "grid/http/http_error.h"
 #include "grid/node/reports/offered_handlers.h"
 #include "grid/run_on_worker.h"
@@ -21,6 +23,28 @@ absl::Status UnsendableResponse(const std::string& why) {
 }
 
 }  // namespace
+
+RemoteConverters::Key RemoteConverters::KeyOf(const Member& host, const Name& actor,
+                                              std::string_view message) {
+  return {host.name, host.incarnation, std::string(HostedKind(host, actor)), std::string(message)};
+}
+
+Converters RemoteConverters::Find(const Member& host, const Name& actor, std::string_view message) {
+  const Key key = KeyOf(host, actor, message);
+  const std::lock_guard lock(mutex_);
+  const auto found = entries_.find(key);
+  return found != entries_.end() ? found->second : nullptr;
+}
+
+void RemoteConverters::Add(const Member& host, const Name& actor, std::string_view message,
+                           Converters converters) {
+  // Without an incarnation, a restart would go unnoticed.
+  if (host.incarnation == 0) return;
+  Key key = KeyOf(host, actor, message);
+  const std::lock_guard lock(mutex_);
+  if (entries_.size() >= kMaxEntries) entries_.clear();
+  entries_[std::move(key)] = std::move(converters);
+}
 
 absl::StatusOr<Converters> Gateway::ConvertersFor(const HandlerEntry& entry) {
   return FindOrMake({entry.types.schemas, entry.in_capacity > 0},
