@@ -10,6 +10,8 @@
 #include <optional>
 #include <string>
 
+#include <unistd.h>
+#include <utility>
 #include "grid/base/clock.h"
 #include "grid/transport/upgrade.h"
 
@@ -21,11 +23,19 @@ class NativeSocket {
   NativeSocket() = default;
   NativeSocket(int fd, boost::asio::ip::tcp protocol) : fd_(fd), protocol_(protocol) {}
   NativeSocket(NativeSocket&& other) noexcept : fd_(other.Take()), protocol_(other.protocol_) {}
-  NativeSocket& operator=(NativeSocket&& other) noexcept;
-  ~NativeSocket();
+  NativeSocket& operator=(NativeSocket&& other) noexcept {
+    if (this == &other) return *this;
+    if (fd_ >= 0) ::close(fd_);
+    fd_ = other.Take();
+    protocol_ = other.protocol_;
+    return *this;
+  }
+  ~NativeSocket() {
+    if (fd_ >= 0) ::close(fd_);
+  }
 
   // Gives the descriptor to the caller; -1 if there is none.
-  int Take();
+  int Take() { return std::exchange(fd_, -1); }
   boost::asio::ip::tcp protocol() const { return protocol_; }
 
  private:

@@ -6,7 +6,6 @@
 #include "grid/transport/adopted.h"
 #include "grid/transport/beast_config.h"
 #include "grid/transport/channel.h"
-#include "grid/transport/handshake_set.h"
 #include "grid/transport/server_handshake.h"
 #include "grid/transport/socket_options.h"
 

@@ -55,9 +55,25 @@ class IdleChannels {
   IdleChannels(size_t max, Duration limit) : max_(max), limit_(limit) {}
 
   // An open connection to `origin` with nothing to read; null if there is none.
-  std::unique_ptr<Channel> Take(const std::string& origin, TimePoint now);
+  std::unique_ptr<Channel> Take(const std::string& origin, TimePoint now) {
+    std::erase_if(idle_, [&](const Idle& idle) { return idle.since + limit_ <= now; });
+    for (size_t i = idle_.size(); i-- > 0;) {
+      if (idle_[i].origin != origin) continue;
+      std::unique_ptr<Channel> channel = std::move(idle_[i].channel);
+      idle_.erase(idle_.begin() + static_cast<std::ptrdiff_t>(i));
+      if (!Quiet(*channel)) continue;
+      ++reused;
+      return channel;
+    }
+    return nullptr;
+  }
+
   // Keeps `channel`, on which nothing may be under way. Closes the oldest when there are too many.
-  void Put(std::string origin, std::unique_ptr<Channel> channel, TimePoint now);
+  void Put(std::string origin, std::unique_ptr<Channel> channel, TimePoint now) {
+    if (max_ == 0) return;
+    if (idle_.size() >= max_) idle_.erase(idle_.begin());
+    idle_.push_back({std::move(origin), now, std::move(channel)});
+  }
 
   std::atomic<uint64_t> opened{0}, reused{0};
 
@@ -72,25 +88,6 @@ class IdleChannels {
   const Duration limit_;
   std::vector<Idle> idle_;  // the oldest first
 };
-
-std::unique_ptr<Channel> IdleChannels::Take(const std::string& origin, TimePoint now) {
-  std::erase_if(idle_, [&](const Idle& idle) { return idle.since + limit_ <= now; });
-  for (size_t i = idle_.size(); i-- > 0;) {
-    if (idle_[i].origin != origin) continue;
-    std::unique_ptr<Channel> channel = std::move(idle_[i].channel);
-    idle_.erase(idle_.begin() + static_cast<std::ptrdiff_t>(i));
-    if (!Quiet(*channel)) continue;
-    ++reused;
-    return channel;
-  }
-  return nullptr;
-}
-
-void IdleChannels::Put(std::string origin, std::unique_ptr<Channel> channel, TimePoint now) {
-  if (max_ == 0) return;
-  if (idle_.size() >= max_) idle_.erase(idle_.begin());
-  idle_.push_back({std::move(origin), now, std::move(channel)});
-}
 
 namespace http = beast::http;
 

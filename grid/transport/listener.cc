@@ -24,7 +24,6 @@
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/channel.h"
-#include "grid/transport/handshake_set.h"
 #include "grid/transport/server_handshake.h"
 #include "grid/transport/socket_options.h"
 #include "grid/transport/uninherited.h"

@@ -28,6 +28,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/text.h"
+#include "grid/loop/io_strand.h"
 #include "grid/transport/http_io.h"
 #include "grid/transport/plain_request.h"
 #include "grid/transport/proxy_header.h"
@@ -63,21 +64,17 @@ std::optional<Refusal> AnswerTo(const error_code& ec) {
                  absl::StrCat("speak HTTP/1.1 here: ", ec.message())};
 }
 
-}  // namespace
+// One frame, written by hand, because no transport exists yet.
+std::string CloseFrameOf(const Refusal& refusal) {
+  const auto code = static_cast<uint16_t>(CloseCode::kPolicyViolation);
+  std::string frame = {static_cast<char>(0x88), 0, static_cast<char>(code >> 8),
+                       static_cast<char>(code & 0xFF)};
+  frame.append(refusal.text, 0, kMaxCloseReasonBytes);
+  frame[1] = static_cast<char>(frame.size() - 2);
+  return frame;
+}
 
-ServerHandshake::ServerHandshake(std::shared_ptr<const BeastConfig> config,
-                                 std::shared_ptr<const ListenRequest> request, asio::io_context& io,
-                                 Channel::Socket socket, Admission admission)
-    : config_(std::move(config)),
-      request_(std::move(request)),
-      io_(io),
-      admission_(std::move(admission)),
-      deadline_(config_->clock->Now() + request_->handshake_timeout),
-      channel_(std::make_unique<Channel>(
-          std::move(socket),
-          request_->tls ? config_->certificates->ForListening().get() : nullptr)),
-      timer_(io, *config_->clock, [this] { OnTimeout(); }),
-      buffer_(kMaxBufferBytes) {}
+}  // namespace
 
 ServerHandshake::ServerHandshake(std::shared_ptr<const BeastConfig> config,
                                  std::shared_ptr<const ListenRequest> request, asio::io_context& io,
@@ -87,12 +84,17 @@ ServerHandshake::ServerHandshake(std::shared_ptr<const BeastConfig> config,
       request_(std::move(request)),
       io_(io),
       admission_(std::move(admission)),
-      deadline_(std::min(adopted->deadline.value_or(TimePoint::max()),
-                         config_->clock->Now() + request_->handshake_timeout)),
+      deadline_(config_->clock->Now() + request_->handshake_timeout),
       adopted_(std::move(adopted)),
-      channel_(std::make_unique<Channel>(std::move(socket), AdoptedTls{adopted_->tls.release()})),
       timer_(io, *config_->clock, [this] { OnTimeout(); }),
       buffer_(kMaxBufferBytes) {
+  if (adopted_ == nullptr) {
+    channel_ = std::make_unique<Channel>(
+        std::move(socket), request_->tls ? config_->certificates->ForListening().get() : nullptr);
+    return;
+  }
+  deadline_ = std::min(deadline_, adopted_->deadline.value_or(TimePoint::max()));
+  channel_ = std::make_unique<Channel>(std::move(socket), AdoptedTls{adopted_->tls.release()});
   if (!adopted_->leftover.empty()) channel_->Prepend(std::move(adopted_->leftover));
 }
 
@@ -153,12 +155,7 @@ asio::awaitable<void> ServerHandshake::Run() {
                                 : CheckUpgrade(*request, request_->route, request_->check_token);
   if (!refusal.has_value() && request_->pick == nullptr) refusal = CheckOrigin(*request, *request_);
   if (refusal.has_value()) {
-    const bool upgraded = adopted_ != nullptr && adopted_->upgraded;
-    if (upgraded) {
-      co_await AnswerUpgraded(*refusal);
-    } else {
-      co_await Answer(*refusal);
-    }
+    co_await Answer(*refusal);
     co_return;
   }
   if (over_) co_return;
@@ -277,28 +274,15 @@ std::optional<Refusal> ServerHandshake::HandOver(HttpRequest& request) {
   return std::nullopt;
 }
 
-asio::awaitable<void> ServerHandshake::AnswerUpgraded(const Refusal& refusal) {
-  Channel& channel = *channel_;
-  Report(refusal.kind, refusal.ForLog());
-  timer_.Set(std::min(deadline_, config_->clock->Now() + kLinger));
-  // One frame, written by hand: the stream above was never told of the upgrade.
-  const auto code = static_cast<uint16_t>(CloseCode::kPolicyViolation);
-  std::string frame = {static_cast<char>(0x88), 0, static_cast<char>(code >> 8),
-                       static_cast<char>(code & 0xFF)};
-  frame.append(refusal.text, 0, kMaxCloseReasonBytes);
-  frame[1] = static_cast<char>(frame.size() - 2);
-  const error_code ec = co_await channel.WriteAll(frame);
-  if (!ec && channel.tls() == nullptr) co_await Linger();
-  Abort();
-}
-
 asio::awaitable<void> ServerHandshake::Answer(const Refusal& refusal) {
   const HttpResponse response = RefusalResponse(refusal);
   Channel& channel = *channel_;
   // Told now, so that the counters are right when the peer reads the answer.
   Report(refusal.kind, refusal.ForLog());
   timer_.Set(std::min(deadline_, config_->clock->Now() + kLinger));
-  const std::string text = HeaderText(response.base()) + response.body();
+  const bool upgraded = adopted_ != nullptr && adopted_->upgraded;
+  const std::string text =
+      upgraded ? CloseFrameOf(refusal) : HeaderText(response.base()) + response.body();
   const error_code ec = co_await channel.WriteAll(text);
   if (!ec && channel.tls() == nullptr) co_await Linger();
   Abort();
@@ -335,6 +319,33 @@ asio::awaitable<bool> ServerHandshake::Upgrade(const HttpRequest& request) {
   const error_code ec = co_await channel_->WriteAll(text);
   if (ec) Refuse(HttpRefusal::kBadRequest, ec.message());
   co_return !over_;
+}
+
+bool HandshakeSet::Remember(const std::shared_ptr<ServerHandshake>& handshake) {
+  const std::lock_guard lock(mutex_);
+  if (stopped_) return false;
+  // Forgets those that are over now and then: so that it costs a constant per connection.
+  if (handshakes_.size() >= sweep_at_) {
+    std::erase_if(handshakes_, [](const auto& weak) { return weak.expired(); });
+    sweep_at_ = std::max<size_t>(64, handshakes_.size() * 2);
+  }
+  handshakes_.push_back(handshake);
+  return true;
+}
+
+void HandshakeSet::Stop() {
+  std::vector<std::weak_ptr<ServerHandshake>> handshakes;
+  {
+    const std::lock_guard lock(mutex_);
+    stopped_ = true;
+    handshakes.swap(handshakes_);
+  }
+  for (const std::weak_ptr<ServerHandshake>& weak : handshakes) {
+    if (auto handshake = weak.lock(); handshake != nullptr) {
+      asio::io_context& io = handshake->io();
+      PostTo(io, [handshake = std::move(handshake)] { handshake->Abort(); });
+    }
+  }
 }
 
 }  // namespace grid::internal

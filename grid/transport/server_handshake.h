@@ -13,6 +13,10 @@
 #include <optional>
 #include <string_view>
 
+#include <cstddef>
+#include <mutex>
+#include <vector>
+#include "absl/base/thread_annotations.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/adopted.h"
 #include "grid/transport/beast_config.h"
@@ -24,15 +28,12 @@ namespace grid::internal {
 
 class ServerHandshake final : public std::enable_shared_from_this<ServerHandshake> {
  public:
-  // `request`: the listener's.
-  ServerHandshake(std::shared_ptr<const BeastConfig> config,
-                  std::shared_ptr<const ListenRequest> request, asio::io_context& io,
-                  Channel::Socket socket, Admission admission);
-  // For a connection whose request has been read elsewhere: begins by checking that.
+  // `request`: the listener's. With `adopted`, the HTTP request has been read elsewhere, and the
+  // handshake begins by checking it.
   ServerHandshake(std::shared_ptr<const BeastConfig> config,
                   std::shared_ptr<const ListenRequest> request, asio::io_context& io,
                   Channel::Socket socket, Admission admission,
-                  std::shared_ptr<AdoptedConnection> adopted);
+                  std::shared_ptr<AdoptedConnection> adopted = nullptr);
 
   // Ends in on_accept, on_refuse or a function of `pick` or `find_plain`; in none after Abort.
   void Start();
@@ -49,12 +50,11 @@ class ServerHandshake final : public std::enable_shared_from_this<ServerHandshak
   bool HandOverPlain(HttpRequest& request);
   // Gives the connection to the function that `pick` chooses; a refusal when it chooses none.
   std::optional<Refusal> HandOver(HttpRequest& request);
+  // Refuses by an HTTP response, or by a close frame if the host program has sent 101 already.
   asio::awaitable<void> Answer(const Refusal& refusal);
   // Reads on until the peer has closed: unread bytes would cause a reset, which can destroy the
   // answer.
   asio::awaitable<void> Linger();
-  // Refuses a connection that has already been answered with 101: by a close frame.
-  asio::awaitable<void> AnswerUpgraded(const Refusal& refusal);
   asio::awaitable<bool> Upgrade(const HttpRequest& request);
   void OnTimeout();
   // Closes the connection and reports why.
@@ -65,7 +65,7 @@ class ServerHandshake final : public std::enable_shared_from_this<ServerHandshak
   const std::shared_ptr<const ListenRequest> request_;
   asio::io_context& io_;
   Admission admission_;
-  const TimePoint deadline_;
+  TimePoint deadline_;
   std::shared_ptr<AdoptedConnection> adopted_;  // null: accepted by our own listener
   std::unique_ptr<Channel> channel_;            // null once the transport has it
   LoopTimer timer_;
@@ -73,6 +73,21 @@ class ServerHandshake final : public std::enable_shared_from_this<ServerHandshak
   bool over_ =
       false;  // handed over, refused, timed out or aborted: what completes now is of no interest
   bool reported_ = false;
+};
+
+// The handshakes in progress, so that all can be ended at once. Thread-safe.
+class HandshakeSet {
+ public:
+  // False once stopped: `handshake` must not start then.
+  bool Remember(const std::shared_ptr<ServerHandshake>& handshake);
+  // Aborts all, each on its own I/O thread. Idempotent.
+  void Stop();
+
+ private:
+  std::mutex mutex_;
+  bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  std::vector<std::weak_ptr<ServerHandshake>> handshakes_ ABSL_GUARDED_BY(mutex_);
+  size_t sweep_at_ ABSL_GUARDED_BY(mutex_) = 64;
 };
 
 }  // namespace grid::internal

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "grid/loop/io_strand.h"
+#include "handlers/internal/user_code.h"
 
 namespace grid::internal {
 
@@ -13,14 +14,7 @@ void Spawn(boost::asio::io_context& io,
            absl::AnyInvocable<void(std::string_view what)> failed) {
   boost::asio::co_spawn(IoStrand::Of(io).executor(), std::move(coroutine),
                         [failed = std::move(failed)](std::exception_ptr error) mutable {
-                          if (error == nullptr) return;
-                          try {
-                            std::rethrow_exception(error);
-                          } catch (const std::exception& e) {
-                            failed(e.what());
-                          } catch (...) {
-                            failed("an exception that is not a std::exception");
-                          }
+                          if (error != nullptr) failed(ExceptionText(error));
                         });
 }
 

@@ -36,9 +36,7 @@ set(grid_cold_code
     grid/transport/beast_network
     grid/transport/certificate_checks
     grid/transport/certificates
-    grid/transport/dial_host
     grid/transport/dns_records
-    grid/transport/handshake_set
     grid/transport/http_client
     grid/transport/http_io
     grid/transport/listener
