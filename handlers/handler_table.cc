@@ -16,38 +16,23 @@ bool HasFunction(const HandlerEntry& entry) {
 }
 
 absl::Status Validate(const HandlerEntry& entry, const DictionaryIds& dictionaries) {
-  if (!entry.id.valid()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(entry.Describe(), ": the handler id must be 1 to ", HandlerId::kMax));
-  }
-  if (entry.subroute.size() > Registrar::kMaxSubroute) {
-    return absl::InvalidArgumentError(absl::StrCat(entry.Describe(), ": the subroute has ",
-                                                   entry.subroute.size(), " bytes, more than ",
-                                                   Registrar::kMaxSubroute));
-  }
-  if (!HasFunction(entry)) {
-    return absl::InvalidArgumentError(absl::StrCat(entry.Describe(), ": the function is empty"));
-  }
-  if (entry.is_stream() && entry.id.ordered()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(entry.Describe(), ": Ordered() applies to requests, not to streams"));
-  }
-  if (entry.is_stream() && entry.out_capacity == 0) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(entry.Describe(), ": out_capacity must be at least 1"));
-  }
-  if (entry.is_stream() && (entry.window.messages == 0 || entry.window.bytes == 0)) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(entry.Describe(), ": the window must hold a message and a byte"));
-  }
-  if (entry.limits.max_concurrent == 0) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(entry.Describe(), ": limits.max_concurrent must be at least 1"));
-  }
-  if (const uint32_t id = entry.compression.dictionary; id != 0 && !dictionaries.contains(id)) {
-    return absl::InvalidArgumentError(absl::StrCat(entry.Describe(), ": there is no dictionary ",
-                                                   id, " among ManagerOptions::dictionaries"));
-  }
+  const auto invalid = [&](const auto&... why) {
+    return absl::InvalidArgumentError(absl::StrCat(entry.Describe(), ": ", why...));
+  };
+  if (!entry.id.valid()) return invalid("the handler id must be 1 to ", HandlerId::kMax);
+  if (entry.subroute.size() > Registrar::kMaxSubroute)
+    return invalid("the subroute has ", entry.subroute.size(), " bytes, more than ",
+                   Registrar::kMaxSubroute);
+  if (!HasFunction(entry)) return invalid("the function is empty");
+  if (entry.is_stream() && entry.id.ordered())
+    return invalid("Ordered() applies to requests, not to streams");
+  if (entry.is_stream() && entry.out_capacity == 0)
+    return invalid("out_capacity must be at least 1");
+  if (entry.is_stream() && (entry.window.messages == 0 || entry.window.bytes == 0))
+    return invalid("the window must hold a message and a byte");
+  if (entry.limits.max_concurrent == 0) return invalid("limits.max_concurrent must be at least 1");
+  if (const uint32_t id = entry.compression.dictionary; id != 0 && !dictionaries.contains(id))
+    return invalid("there is no dictionary ", id, " among ManagerOptions::dictionaries");
   return absl::OkStatus();
 }
 

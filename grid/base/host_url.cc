@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <optional>
 
+#include <charconv>
 #include "absl/status/status.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
@@ -24,13 +25,10 @@ absl::Status Bad(std::string_view text, std::string_view why) {
 // Decimal digits only: no sign, no space, at most 65535.
 std::optional<uint16_t> ParsePort(std::string_view digits) {
   if (digits.empty() || digits.size() > 5) return std::nullopt;
-  uint32_t value = 0;
-  for (const char c : digits) {
-    if (c < '0' || c > '9') return std::nullopt;
-    value = value * 10 + static_cast<uint32_t>(c - '0');
-  }
-  if (value > 65535) return std::nullopt;
-  return static_cast<uint16_t>(value);
+  const char* const end = digits.data() + digits.size();
+  uint16_t port = 0;
+  const auto [stop, error] = std::from_chars(digits.data(), end, port);
+  return stop == end && error == std::errc() ? std::optional(port) : std::nullopt;
 }
 
 // What RFC 3986 lets into a name, without percent signs: no real name needs them, and what is

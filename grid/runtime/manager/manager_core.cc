@@ -183,9 +183,7 @@ Duration ManagerCore::RunWatchdog() {
   if (failure != StartFailure::kNone) no_fork = ProcessMark::DelayForks();
   context_.loops->CheckBlocked(std::chrono::steady_clock::now());
   if (failure == StartFailure::kNone) return IoLoops::kWatchInterval;
-  std::unique_lock lock(mutex_);
-  const PeerList peers = AllPeers();
-  lock.unlock();
+  const PeerList peers = CopyPeers();
   TimePoint next = context_.clock->Now() + IoLoops::kWatchInterval;
   for (const auto& peer : peers)
     next = std::min(
@@ -198,6 +196,11 @@ ManagerCore::PeerList ManagerCore::AllPeers() const {
   if (self_ != nullptr) peers.push_back(self_);
   for (const auto& [host, peer] : peers_) peers.push_back(peer);
   return peers;
+}
+
+ManagerCore::PeerList ManagerCore::CopyPeers() const {
+  std::lock_guard lock(mutex_);
+  return AllPeers();
 }
 
 bool ManagerCore::OnOwnThread() const {
@@ -331,10 +334,7 @@ bool ManagerCore::LacksDescriptorsFor(CallerRole role) const {
   lock.unlock();
   // Usually there is room even if no member is connected, which saves counting them.
   if (!AreDescriptorsShort(reserve + members)) return false;
-  lock.lock();
-  const PeerList peers = AllPeers();
-  lock.unlock();
-  for (const auto& peer : peers) {
+  for (const auto& peer : CopyPeers()) {
     if (!peer->is_client() && !peer->is_self() && peer->state() != ConnectionState::kConnected)
       ++reserve;
   }
@@ -574,10 +574,7 @@ void ManagerCore::ListCalls(size_t limit, bool library, std::function<void(Calls
   const TimePoint now = context_.clock->Now();
   const auto list =
       std::make_shared<CallList>(limit, library, now, listings_.size(), std::move(done));
-  std::unique_lock lock(mutex_);
-  const PeerList peers = AllPeers();
-  lock.unlock();
-  for (const auto& peer : peers) peer->ListIn(*list);
+  for (const auto& peer : CopyPeers()) peer->ListIn(*list);
   context_.orphans->ListIn(*list, now);
   // Every I/O thread may hang, so none of them can keep the time. A simulation must not depend on
   // real time.
@@ -627,10 +624,7 @@ absl::Status ManagerCore::CheckMayAdminister(const Caller& caller, CallAction ac
 std::vector<Caller> ManagerCore::Connections() const {
   if (Inherited()) return {};
   std::vector<Caller> connections;
-  std::unique_lock lock(mutex_);
-  const PeerList peers = AllPeers();
-  lock.unlock();
-  for (const auto& peer : peers) {
+  for (const auto& peer : CopyPeers()) {
     if (peer->is_self()) continue;
     // A connection that two names share is listed under the one that has made it.
     for (const std::shared_ptr<Link>& link : peer->Links()) connections.push_back(link->caller());
@@ -642,10 +636,7 @@ std::vector<Caller> ManagerCore::Connections() const {
 
 absl::Status ManagerCore::Disconnect(uint64_t connection) {
   if (Inherited()) return InheritedError();
-  std::unique_lock lock(mutex_);
-  const PeerList peers = AllPeers();
-  lock.unlock();
-  for (const auto& peer : peers) {
+  for (const auto& peer : CopyPeers()) {
     if (!peer->is_self() && peer->Disconnect(connection)) return absl::OkStatus();
   }
   return absl::NotFoundError(absl::StrCat("there is no connection with the number ", connection));

@@ -199,6 +199,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   // Whether a new client of this role would take a file descriptor of the reserve.
   bool LacksDescriptorsFor(CallerRole role) const;
   PeerList AllPeers() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  PeerList CopyPeers() const;  // the same for a caller without the lock
 
   ManagerContext context_;
   const bool in_real_time_ = context_.clock->NewAlarm([] {}) == nullptr;
