@@ -67,8 +67,8 @@ class ManagerContext {
   std::chrono::nanoseconds RandomBetween(std::chrono::nanoseconds least,
                                          std::chrono::nanoseconds most);
 
-  // Our name as the program wrote it. Peers are sent this spelling: version 1 and earlier releases
-  // compare names byte by byte.
+  // Our name as the program wrote it. Peers are sent this spelling, because version 1
+  // compares names byte by byte.
   const std::string written_local;
   const ManagerOptions options;  // with the canonical name, a clock and logs
   const std::shared_ptr<Clock> clock = options.clock;

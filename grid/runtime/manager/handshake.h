@@ -26,7 +26,7 @@ struct SpelledName {
   std::string_view written;
 };
 // DialsByRule for names that people spell: true if the rule allows either spelling, since peers of
-// version 1 and of earlier releases apply it to the written one. Where that lets both sides dial,
+// version 1 apply it to the written one. Where that lets both sides dial,
 // the later connection replaces the earlier one.
 bool MayDial(const SpelledName& local, const SpelledName& remote);
 
