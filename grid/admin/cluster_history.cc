@@ -1,13 +1,13 @@
 #include "grid/admin/cluster_history.h"
 
 #include <boost/json/array.hpp>
-#include <set>
-#include <utility>
-
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <set>
+#include <utility>
 #include <vector>
+
 #include "absl/strings/str_cat.h"
 #include "grid/admin/report/handler_table.h"
 #include "grid/admin/report/stats_format.h"

@@ -6,6 +6,7 @@
 #ifndef GRID_GRID_ADMIN_CLUSTER_HISTORY_H_
 #define GRID_GRID_ADMIN_CLUSTER_HISTORY_H_
 
+#include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <chrono>
 #include <cstddef>
@@ -14,10 +15,9 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
-#include <boost/json/array.hpp>
-#include <utility>
 #include "grid/base/clock.h"
 #include "grid/node/reports/member_report.h"
 

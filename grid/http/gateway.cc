@@ -1,6 +1,7 @@
 #include "grid/http/gateway.h"
 
 #include <utility>
+
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/placement.h"

@@ -1,9 +1,9 @@
 #include "grid/http_calls.h"
 
 #include <memory>
+#include <string>
 #include <utility>
 
-#include <string>
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/internal/send/forwarding.h"

@@ -4,14 +4,14 @@
 #define GRID_GRID_TRANSPORT_ADOPTED_H_
 
 #include <openssl/ssl.h>
+#include <unistd.h>
 
 #include <boost/asio/ip/tcp.hpp>
 #include <memory>
 #include <optional>
 #include <string>
-
-#include <unistd.h>
 #include <utility>
+
 #include "grid/base/clock.h"
 #include "grid/transport/upgrade.h"
 

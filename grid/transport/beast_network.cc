@@ -1,13 +1,10 @@
 #include "grid/transport/beast_network.h"
 
-#include <utility>
-
 #include <openssl/ssl.h>
+
 #include <algorithm>
-#include <boost/asio/as_tuple.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/ssl/error.hpp>
-#include <boost/asio/use_awaitable.hpp>
 #include <boost/beast/core/string.hpp>
 #include <boost/beast/http/field.hpp>
 #include <boost/beast/http/parser.hpp>
@@ -18,6 +15,8 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
+
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/strings/ascii.h"

@@ -9,13 +9,13 @@
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
+#include <cstddef>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string_view>
-
-#include <cstddef>
-#include <mutex>
 #include <vector>
+
 #include "absl/base/thread_annotations.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/adopted.h"

@@ -2,7 +2,6 @@
 
 #include <CLI/CLI.hpp>
 #include <string>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
