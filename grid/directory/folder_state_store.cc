@@ -9,6 +9,8 @@
 // holder fails there, or the later one deletes the earlier one's draft, whose rename then fails. So
 // no holder waits for another, and a holder that hangs can't commit after a later Load.
 #include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/types.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -16,33 +18,170 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/strand.hpp>
 #include <cerrno>
+#include <cstddef>
 #include <filesystem>
 #include <future>
+#include <mutex>
+#include <optional>
 #include <random>
+#include <string>
 #include <system_error>
 #include <utility>
 #include <vector>
 
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/hash/hash.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "grid/base/text_file.h"
 #include "grid/directory/internal/state_folders.h"
 #include "grid/directory/internal/state_record.h"
-#include "grid/directory/internal/store_folder.h"
 #include "grid/directory/state_store.h"
 
 namespace grid {
 namespace {
 
 namespace fs = std::filesystem;
-using internal::FileError;
+using internal::ReadFolderId;
 using internal::StateRecord;
 
 // No segment of a name begins so: what belongs to a name is beside the folders of longer ones.
 constexpr char kState[] = "!state";
 constexpr char kDrafts[] = "!drafts";
 constexpr char kOldDraft[] = "!new";  // of release 0ec00e1
+
+absl::Status FileError(const char* action, const fs::path& file, int error) {
+  return absl::UnavailableError(absl::StrCat("can't ", action, " ", file.string(), ": ",
+                                             std::generic_category().message(error)));
+}
+
+constexpr size_t kMaxSpellings = 1'000'000;
+
+// One hexadecimal digit for each four characters, whose bits mark the capitals.
+std::string CapitalsOf(const std::string& text) {
+  std::string digits;
+  for (size_t first = 0; first < text.size(); first += 4) {
+    int bits = 0;
+    for (const char c : text.substr(first, 4))
+      bits = 2 * bits + absl::ascii_isupper(static_cast<unsigned char>(c));
+    absl::StrAppend(&digits, absl::Hex(bits));
+  }
+  return digits;
+}
+
+// StoreFolder: finds the folder of a name's state, and makes sure that it is the store's own and that
+// name's alone. It keeps no descriptor, which would block an unmount. Thread-safe; it waits for the disk.
+class StoreFolder {
+ public:
+  // `path` has passed OpenStateFolder and AbsolutePath.
+  explicit StoreFolder(fs::path path);
+
+  // kUnavailable while the path leads to another folder, such as the bare mount point.
+  absl::Status CheckIsOwn();
+  // The result may not exist yet. It has the errors of CheckIsOwn.
+  absl::StatusOr<fs::path> Of(const Name& name);
+
+ private:
+  using Inode = std::pair<dev_t, ino_t>;
+
+  std::optional<Inode> InodeAtPath() const;
+  // Makes the folders of `name`. False if one of them was made for a name in other letter case.
+  absl::StatusOr<bool> HasSpellingOf(const Name& name);
+
+  const fs::path path_;
+  std::mutex mutex_;
+  // Either identifies the folder: a new mount keeps the id, and a deleted id leaves the inode.
+  std::optional<Inode> inode_ ABSL_GUARDED_BY(mutex_);
+  std::string id_ ABSL_GUARDED_BY(mutex_);
+  // The folder has no states, and none was asked for. It may be a mount point that awaits its mount.
+  bool unused_ ABSL_GUARDED_BY(mutex_) = true;
+  // Where letter case is ignored: the last segment of each folder as the disk spells it, by its
+  // relative path in lower case.
+  absl::flat_hash_map<std::string, std::string> spellings_ ABSL_GUARDED_BY(mutex_);
+};
+
+StoreFolder::StoreFolder(fs::path path)
+    : path_(std::move(path)), inode_(InodeAtPath()), id_(ReadFolderId(path_).value_or("")) {
+  std::error_code error;
+  for (fs::directory_iterator entry(path_, error), end; unused_ && !error && entry != end;
+       entry.increment(error)) {
+    unused_ = entry->path().filename().string().starts_with('!');
+  }
+}
+
+std::optional<StoreFolder::Inode> StoreFolder::InodeAtPath() const {
+  struct stat status = {};
+  if (stat(path_.c_str(), &status) != 0) return std::nullopt;
+  return Inode(status.st_dev, status.st_ino);
+}
+
+absl::Status StoreFolder::CheckIsOwn() {
+  const std::optional<Inode> inode = InodeAtPath();
+  if (!inode.has_value()) return FileError("open the state folder", path_, errno);
+  const std::lock_guard lock(mutex_);
+  if (inode != inode_) {
+    const absl::StatusOr<std::string> id = ReadFolderId(path_);
+    // A new volume has no id. Neither has a bare mount point, but that shares its parent's device.
+    struct stat parent = {};
+    const bool new_volume = absl::IsNotFound(id.status()) &&
+                            stat((path_ / "").parent_path().parent_path().c_str(), &parent) == 0 &&
+                            parent.st_dev != inode->first;
+    if (unused_ ? !id.ok() && !new_volume : !id.ok() || *id != id_) {
+      return absl::UnavailableError(absl::StrCat(
+          path_.string(),
+          " is no longer the state folder that was opened: mount that one again, or restart this "
+          "program to use the new one"));
+    }
+    inode_ = inode;
+    id_ = id.value_or("");
+    spellings_.clear();
+  }
+  unused_ = false;
+  return absl::OkStatus();
+}
+
+absl::StatusOr<fs::path> StoreFolder::Of(const Name& name) {
+  if (absl::Status own = CheckIsOwn(); !own.ok()) return own;
+  const fs::path folder = path_ / name.text();
+  // Test for !ID, because it matches the file !id only where letter case is ignored.
+  if (std::error_code ignored; !fs::exists(path_ / "!ID", ignored)) return folder;
+  const absl::StatusOr<bool> is_first = HasSpellingOf(name);
+  if (!is_first.ok()) return is_first.status();
+  return *is_first ? folder : folder / ("!case-" + CapitalsOf(name.text()));
+}
+
+absl::StatusOr<bool> StoreFolder::HasSpellingOf(const Name& name) {
+  const std::lock_guard lock(mutex_);
+  if (spellings_.size() > kMaxSpellings) spellings_.clear();
+  fs::path parent = path_;
+  std::string key;
+  for (const absl::string_view part : absl::StrSplit(name.text(), '/')) {
+    const std::string segment(part), parent_key = key + "/";
+    key = parent_key + absl::AsciiStrToLower(segment);
+    std::error_code error;
+    if (fs::create_directory(parent / segment, error)) spellings_[key] = segment;
+    if (error) return FileError("make", parent / segment, error.value());
+    if (!spellings_.contains(key)) {
+      for (fs::directory_iterator entry(parent, error), end; !error && entry != end;
+           entry.increment(error)) {
+        const std::string found = entry->path().filename();
+        std::string& spelling = spellings_[parent_key + absl::AsciiStrToLower(found)];
+        if (spelling.empty() || !entry->is_symlink(error)) spelling = found;
+      }
+    }
+    const auto spelling = spellings_.find(key);
+    if (spelling == spellings_.end())
+      return FileError("list", parent, error ? error.value() : ENOENT);
+    if (spelling->second != segment) return false;
+    parent /= segment;
+  }
+  return true;
+}
 
 // A descriptor that is closed.
 class File {
@@ -213,7 +352,7 @@ class FolderStateStore final : public internal::RecordStore {
     return FileError("replace", folder / kState, ENOENT);
   }
 
-  internal::StoreFolder folder_;
+  StoreFolder folder_;
   const std::shared_ptr<asio::io_context> threads_;
   std::vector<Strand> strands_;
   // Each unfinished change holds a copy. The last copy destroys the promise, which makes `unused_` ready.

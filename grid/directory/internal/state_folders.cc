@@ -45,14 +45,11 @@ void MakeFolderId(const std::string& path) {
 }
 
 // The errors are those of ReadFolderId.
-absl::StatusOr<StateFolder> InspectFolder(const std::string& folder, bool make_id) {
+absl::StatusOr<std::string> InspectFolder(const std::string& folder, bool make_id) {
   absl::StatusOr<std::string> id = ReadFolderId(folder);
-  if (make_id && absl::IsNotFound(id.status())) {
-    MakeFolderId(folder + "/!id");
-    id = ReadFolderId(folder);
-  }
-  if (!id.ok()) return id.status();
-  return StateFolder{.id = *id};
+  if (!make_id || !absl::IsNotFound(id.status())) return id;
+  MakeFolderId(folder + "/!id");
+  return ReadFolderId(folder);
 }
 
 struct DiskThreads {
@@ -73,7 +70,7 @@ struct DiskThreads {
 };
 
 struct KnownFolder {
-  StateFolder last = {};
+  std::string id = {};
   bool lacks_id = false;  // at the last reread
   pid_t reader = 0;  // the process whose reread is in flight; a forked child has no such thread
   std::chrono::steady_clock::time_point read_at = std::chrono::steady_clock::now();
@@ -100,21 +97,21 @@ void RereadFolder(const std::string& path) {
   const bool in_use = threads != opened.threads.end() && !threads->second.expired();
   // Replace an id only at the second miss, because a restore may be about to bring it back.
   const bool make_id = in_use && known.lacks_id;
-  const bool had_id = !known.last.id.empty();
+  const bool had_id = !known.id.empty();
   lock.unlock();
   // Write nothing into a bare mount point, because some file systems mount only on an empty folder.
   std::error_code ignored;
-  const absl::StatusOr<StateFolder> found =
+  const absl::StatusOr<std::string> found =
       InspectFolder(path, make_id && !(had_id && std::filesystem::is_empty(path, ignored)));
   lock.lock();
   known.reader = 0;
   known.lacks_id = absl::IsNotFound(found.status());
   if (found.ok()) {
-    known.last = *found;
+    known.id = *found;
   } else if (known.lacks_id && !in_use) {
-    known.last = {};
-  } else if (known.lacks_id && make_id && !known.last.id.empty()) {
-    known.last = {.id = kMissingFolderId};
+    known.id.clear();
+  } else if (known.lacks_id && make_id && !known.id.empty()) {
+    known.id = kMissingFolderId;
   }
 }
 
@@ -134,11 +131,11 @@ absl::StatusOr<std::shared_ptr<boost::asio::io_context>> OpenStateFolder(
     known = threads;
     // Read the id without the lock, so that a hung disk delays no status report.
     lock.unlock();
-    const absl::StatusOr<StateFolder> found = InspectFolder(path, /*make_id=*/true);
+    const absl::StatusOr<std::string> found = InspectFolder(path, /*make_id=*/true);
     lock.lock();
     if (opened.known.size() < kMaxFolderIds && path.size() <= kMaxFolderPathBytes)
       opened.known.try_emplace(path);
-    if (found.ok() && opened.known.contains(path)) opened.known[path].last = *found;
+    if (found.ok() && opened.known.contains(path)) opened.known[path].id = *found;
   }
   return std::shared_ptr<boost::asio::io_context>(threads, &threads->io);
 }
@@ -159,14 +156,14 @@ std::string NormalFolderPath(const std::string& folder) {
   return (std::filesystem::path(AbsolutePath(folder)) / "").lexically_normal().parent_path();
 }
 
-std::map<std::string, StateFolder> StateFolders() {
+std::map<std::string, std::string> StateFolders() {
   OpenedFolders& opened = OpenedFolders::OfProcess();
   const std::lock_guard lock(opened.mutex);
   const auto now = std::chrono::steady_clock::now();
-  std::map<std::string, StateFolder> folders;
+  std::map<std::string, std::string> folders;
   for (auto& entry : opened.known) {
     KnownFolder& known = entry.second;
-    folders[entry.first] = known.last;
+    folders[entry.first] = known.id;
     if (known.reader == getpid() || now < known.read_at + kShortestRereadInterval) continue;
     known.read_at = now;
     // Use a thread that no save needs and no destructor joins, because the mount may hang.

@@ -15,10 +15,6 @@ namespace grid::internal {
 // The folder has lost its id, and takes no new one.
 inline constexpr char kMissingFolderId[] = "missing";
 
-struct StateFolder {
-  std::string id = {};  // empty: it never had one
-};
-
 // Notes the folder's id, and returns the context of the threads that wait for its disk. The last
 // owner joins them.
 absl::StatusOr<std::shared_ptr<boost::asio::io_context>> OpenStateFolder(const std::string& folder);
@@ -26,9 +22,10 @@ absl::StatusOr<std::shared_ptr<boost::asio::io_context>> OpenStateFolder(const s
 absl::StatusOr<std::string> ReadFolderId(const std::string& folder);
 // The absolute path without dots and a final slash. Symbolic links stay, because they differ by machine.
 std::string NormalFolderPath(const std::string& folder);
-// The first folders that were opened, by that path, as they were last read. It never waits for a disk,
-// but has each folder read again in the background, at most once a second.
-std::map<std::string, StateFolder> StateFolders();
+// The ids of the first folders that were opened, by that path, as they were last read. An id is empty if
+// its folder never had one. It never waits for a disk, but has each folder read again in the background,
+// at most once a second.
+std::map<std::string, std::string> StateFolders();
 
 }  // namespace grid::internal
 

@@ -26,7 +26,7 @@ constexpr char kRulesSetting[] = "rules";
 constexpr char kNewerSettingsMark[] = ") ";
 
 // A simulation must not depend on the files of its process.
-std::map<std::string, StateFolder> StateFoldersOf(const Manager& manager) {
+std::map<std::string, std::string> StateFoldersOf(const Manager& manager) {
   if (CoreAccess::Of(manager)->context().options.clock != RealClock()) return {};
   return StateFolders();
 }
@@ -82,8 +82,8 @@ ComparedSettings ComparedSettingsOf(const NodeOptions& options, const Manager& m
   const auto core = CoreAccess::Of(manager);
   const ManagerOptions& used = core->context().options;
   ComparedSettings settings;
-  for (const auto& [path, folder] : StateFoldersOf(manager)) {
-    if (!folder.id.empty()) settings[path] = folder.id;
+  for (const auto& [path, id] : StateFoldersOf(manager)) {
+    if (!id.empty()) settings[path] = id;
   }
   settings[kRulesSetting] = core->context().has_rules ? "yes" : "no";
   settings["token"] = used.authenticator != nullptr || !used.token.empty() ? "yes" : "no";
@@ -155,9 +155,8 @@ SettingsComparison::SettingsComparison(const Manager& manager, Membership& membe
       clock_(CoreAccess::Of(manager)->context().options.clock),
       log_(CoreAccess::Of(manager)->context().options.log),
       own_(std::move(own)),
-      problem_(std::move(problem)) {
-  for (const auto& [path, folder] : StateFoldersOf(manager)) folder_ids_[path] = folder.id;
-}
+      problem_(std::move(problem)),
+      folder_ids_(StateFoldersOf(manager)) {}
 
 Duration SettingsComparison::pause() const {
   return std::max(kComparisonPeriod,
@@ -166,13 +165,13 @@ Duration SettingsComparison::pause() const {
 
 // A comparison misses a change that a sole member sees, or that all members see alike.
 void SettingsComparison::LogStateFolders(TimePoint now) {
-  for (const auto& [path, folder] : StateFoldersOf(manager_)) {
-    const std::string before = std::exchange(folder_ids_[path], folder.id);
-    if (before.empty() || folder.id.empty() || before == folder.id) continue;
+  for (const auto& [path, id] : StateFoldersOf(manager_)) {
+    const std::string before = std::exchange(folder_ids_[path], id);
+    if (before.empty() || id.empty() || before == id) continue;
     if (!warnings_.Due("id of " + path, now)) continue;
     log_->Log(LogLevel::kWarning,
               absl::StrCat("the id of the state folder ", Quoted(path), " has changed from ",
-                           Quoted(before), " to ", Quoted(folder.id),
+                           Quoted(before), " to ", Quoted(id),
                            "; check its mount, unless you have just mounted or restored it"));
   }
 }
