@@ -40,7 +40,7 @@ class LocalDirectory {
   absl::StatusOr<std::unique_ptr<Directory>> Join(DirectoryOptions options) {
     if (absl::Status status = options.Check(); !status.ok()) return status;
     options.member = NormalName(options.member);
-    auto backend = std::make_unique<internal::LocalBackend>(host_, *options.io, options.member);
+    auto backend = internal::MakeLocalBackend(host_, *options.io, options.member);
     return MakeDirectory(std::move(options), std::move(backend));
   }
 

@@ -23,66 +23,47 @@ namespace {
 
 // Limits new registrations, updates, releases and lookups to `most` in flight, so that a burst does not
 // cost the lease. Renewals and re-registrations do not wait: without them names are lost.
-class PacedBackend final : public DirectoryBackend {
+class PacedBackend final : public FollowingBackend {
  public:
-  PacedBackend(std::unique_ptr<DirectoryBackend> table, std::shared_ptr<Clock> clock, size_t most)
-      : clock_(std::move(clock)), turns_(*clock_, most), table_(std::move(table)) {}
+  PacedBackend(const DirectoryOptions& options, Voters voters, Connect connect,
+               std::function<void()> granted)
+      : FollowingBackend(*options.io, options.clock, std::move(voters), std::move(connect),
+                         std::move(granted)),
+        turns_(*options.clock, options.limits.max_requests) {}
 
   void Register(RegisterCall call, Duration limit, Done<Entry> done) override {
-    turns_.Run(*table_, &DirectoryBackend::Register, std::move(call), limit, std::move(done));
+    turns_.Run(limit, std::move(done),
+               [this, call = std::move(call)](Duration left, Done<Entry> answered) mutable {
+                 FollowingBackend::Register(std::move(call), left, std::move(answered));
+               });
   }
   void Update(UpdateCall call, Duration limit, StatusDone done) override {
-    turns_.Run(*table_, &DirectoryBackend::Update, std::move(call), limit, std::move(done));
+    turns_.Run(limit, std::move(done),
+               [this, call = std::move(call)](Duration left, StatusDone answered) mutable {
+                 FollowingBackend::Update(std::move(call), left, std::move(answered));
+               });
   }
   void Deregister(DeregisterCall call, Duration limit, StatusDone done) override {
     // It never misses its turn, or a later Register of the same name would pass it.
     turns_.Run(Duration::max(), std::move(done),
                [this, call = std::move(call), limit](Duration, StatusDone answered) mutable {
-                 table_->Deregister(std::move(call), limit, std::move(answered));
+                 FollowingBackend::Deregister(std::move(call), limit, std::move(answered));
                });
   }
   void Resolve(Selector selector, Duration limit, Done<std::vector<Entry>> done) override {
-    turns_.Run(*table_, &DirectoryBackend::Resolve, std::move(selector), limit, std::move(done));
+    turns_.Run(limit, std::move(done),
+               [this, selector = std::move(selector)](Duration left,
+                                                      Done<std::vector<Entry>> answered) mutable {
+                 FollowingBackend::Resolve(std::move(selector), left, std::move(answered));
+               });
   }
 
-  void Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) override {
-    table_->Renew(std::move(call), limit, std::move(done));
-  }
-  void Reregister(std::vector<RegisterCall> calls, Duration limit,
-                  Done<std::vector<absl::Status>> done) override {
-    table_->Reregister(std::move(calls), limit, std::move(done));
-  }
-  void OnFound(absl::AnyInvocable<void()> found) override { table_->OnFound(std::move(found)); }
-  void End(LeaseCall call, Duration limit, StatusDone done) override {
-    table_->End(std::move(call), limit, std::move(done));
-  }
-  void Flush(Duration limit, Done<uint64_t> done) override {
-    table_->Flush(limit, std::move(done));
-  }
-  std::unique_ptr<Subscription> Subscribe(const Selector& selector,
-                                          SubscriptionSink& sink) override {
-    return table_->Subscribe(selector, sink);
-  }
-  std::optional<size_t> WatchesBeforeFeeds() const override {
-    return internal::kHostedWatchesBeforeFeeds;
-  }
+  std::optional<size_t> WatchesBeforeFeeds() const override { return kHostedWatchesBeforeFeeds; }
   bool IsHosted() const override { return true; }
-  bool complete() const override { return table_->complete(); }
-  bool has_followers() const override { return table_->has_followers(); }
-  void Confirm(const std::vector<Name>& names, Duration limit,
-               Done<std::vector<std::string>> done) override {
-    table_->Confirm(names, limit, std::move(done));
-  }
-  void AddStats(DirectoryStats& stats) const override {
-    table_->AddStats(stats);
-    stats.request_limit += turns_.missed();
-  }
-  void Close() override { table_->Close(); }
+  void AddStats(DirectoryStats& stats) const override { stats.request_limit += turns_.missed(); }
 
  private:
-  const std::shared_ptr<Clock> clock_;
-  RequestTurns turns_;
-  const std::unique_ptr<DirectoryBackend> table_;
+  RequestTurns turns_;  // the base class keeps its clock alive
 };
 
 }  // namespace
@@ -117,15 +98,14 @@ absl::StatusOr<HostedDirectory> MakeElectedDirectory(Manager& manager,
   }
   auto connect = [peers, own, self = manager.local(), member = common.member,
                   &io = *common.io](const std::string& host) -> std::unique_ptr<DirectoryBackend> {
-    if (own != nullptr && host == self) return std::make_unique<LocalBackend>(own, io, member);
+    if (own != nullptr && host == self) return MakeLocalBackend(own, io, member);
     return MakeBackendOf([peers, host] { return peers.To(host); }, io);
   };
-  auto following = std::make_unique<FollowingBackend>(
-      *common.io, common.clock, std::move(options.voters), std::move(connect), [rounds] {
-        if (const auto election = rounds.lock()) election->OnAdmitted();
-      });
-  auto paced = std::make_unique<PacedBackend>(std::move(following), common.clock,
-                                              common.limits.max_requests);
+  auto paced = std::make_unique<PacedBackend>(common, std::move(options.voters), std::move(connect),
+                                              [rounds] {
+                                                if (const auto election = rounds.lock())
+                                                  election->OnAdmitted();
+                                              });
   auto directory = MakeDirectory(std::move(common), std::move(paced));
   if (!directory.ok()) return directory.status();
   hosted.directory = *std::move(directory);

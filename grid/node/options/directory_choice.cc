@@ -141,31 +141,25 @@ absl::StatusOr<DirectoryChoice> ChooseDirectory(const NodeOptions& options) {
 
 absl::StatusOr<HostedDirectory> OpenDirectory(Manager& manager, DirectoryChoice choice,
                                               ElectedDirectoryOptions options) {
+  if (choice.kind == DirectoryChoice::Kind::kHosted)
+    return MakeElectedDirectory(manager, std::move(options));
   DirectoryOptions& common = options.directory;
   HostedDirectory opened;
-  absl::StatusOr<std::unique_ptr<Directory>> directory = absl::InternalError("no directory");
-  switch (choice.kind) {
-    case DirectoryChoice::Kind::kNone:
-      break;
-    case DirectoryChoice::Kind::kLocal: {
-      // Served all the same, so that gridctl finds what is here.
-      auto server = DirectoryServer::Serve(manager, {.io = common.io,
-                                                     .lease = common.lease,
-                                                     .members = {common.member},
-                                                     .one_member = true,
-                                                     .limits = options.limits,
-                                                     .clock = common.clock});
-      if (!server.ok()) return server.status();
-      opened.server = *std::move(server);
-      auto backend = opened.server->Backend(*common.io, common.member);
-      directory = MakeDirectory(std::move(common), std::move(backend));
-      break;
-    }
-    case DirectoryChoice::Kind::kEtcd:
-      directory = MakeEtcdDirectory(std::move(choice.etcd), std::move(common));
-      break;
-    case DirectoryChoice::Kind::kHosted:
-      return MakeElectedDirectory(manager, std::move(options));
+  absl::StatusOr<std::unique_ptr<Directory>> directory;
+  if (choice.kind == DirectoryChoice::Kind::kEtcd) {
+    directory = MakeEtcdDirectory(std::move(choice.etcd), std::move(common));
+  } else {
+    // Served all the same, so that gridctl finds what is here.
+    auto server = DirectoryServer::Serve(manager, {.io = common.io,
+                                                   .lease = common.lease,
+                                                   .members = {common.member},
+                                                   .one_member = true,
+                                                   .limits = options.limits,
+                                                   .clock = common.clock});
+    if (!server.ok()) return server.status();
+    opened.server = *std::move(server);
+    auto backend = opened.server->Backend(*common.io, common.member);
+    directory = MakeDirectory(std::move(common), std::move(backend));
   }
   if (!directory.ok()) return directory.status();
   opened.directory = *std::move(directory);

@@ -23,7 +23,7 @@ class LocalBackendTest : public ::testing::Test {
   boost::asio::io_context io_;
   const std::shared_ptr<RegistryHost> host_ =
       std::make_shared<RegistryHost>(std::make_shared<testing::VirtualClock>(), RegistryOptions());
-  std::unique_ptr<LocalBackend> backend_ = std::make_unique<LocalBackend>(host_, io_, "a");
+  std::unique_ptr<DirectoryBackend> backend_ = MakeLocalBackend(host_, io_, "a");
   std::optional<bool> answer_;
   const std::shared_ptr<int> asked_ = std::make_shared<int>();  // each `done` has it
 };

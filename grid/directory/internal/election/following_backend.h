@@ -29,7 +29,7 @@
 
 namespace grid::internal {
 
-class FollowingBackend final : public DirectoryBackend {
+class FollowingBackend : public DirectoryBackend {
  public:
   // Returns the hosts to ask. The first one is tried first.
   using Voters = std::function<std::vector<std::string>()>;

@@ -517,7 +517,7 @@ void DirectoryServer::Leave(absl::AnyInvocable<void()> done) {
 
 std::unique_ptr<DirectoryBackend> DirectoryServer::Backend(asio::io_context& io,
                                                            std::string member) {
-  return std::make_unique<internal::LocalBackend>(host_, io, std::move(member));
+  return internal::MakeLocalBackend(host_, io, std::move(member));
 }
 
 RegistryStats DirectoryServer::Stats() const { return host_->Stats(); }
