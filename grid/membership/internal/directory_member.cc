@@ -195,7 +195,6 @@ void DirectoryMember::OnTold(uint64_t version, const absl::Status& told) {
   }
   Finish(version, told);
   if (told.ok() || left_) return Sync();
-  ++stats_[&MembershipStats::retries];
   retry_.SetAfterFailure();
 }
 
@@ -252,7 +251,6 @@ void DirectoryMember::OnEvent(absl::StatusOr<WatchEvent> event) {
   if (absl::IsCancelled(event.status())) return;
   Warn(absl::StrCat("membership: can't watch ", std::string(kMemberPath), ": ",
                     event.status().message()));
-  ++stats_[&MembershipStats::retries];
   watch_retry_.SetAfterFailure();
 }
 
@@ -300,9 +298,6 @@ void DirectoryMember::Publish(bool changed) {
     next_view_ = now + kLargeViewPause;
   const TimePoint next = std::min(table_.next(), unpublished_ ? next_view_ : TimePoint::max());
   next == TimePoint::max() ? table_timer_.Clear() : table_timer_.Set(next);
-  stats_[&MembershipStats::members] = table_.size();
-  stats_[&MembershipStats::suspected] = table_.suspected();
-  stats_[&MembershipStats::member_limit] = table_.limit_reached();
   if (publishes) board_->Publish({.members = table_.Members()});
 }
 

@@ -119,7 +119,7 @@ class DirectoryMember final : public std::enable_shared_from_this<DirectoryMembe
   void CheckOurselves();
   void OnDeclared(uint64_t number, const Tombstone& tombstone, absl::StatusOr<Registration> put_up);
   void TakeDown();
-  // Sets the timer and the statistics from the table; publishes a view if it has `changed`.
+  // Sets the timer from the table; publishes a view if it has `changed`.
   void Publish(bool changed);
 
   const DirectoryMemberOptions options_;

@@ -139,7 +139,7 @@ void Gossip::OnNoAnswer(const std::string& from, Contact::End why) {
     if (why == Contact::End::kNotSpoken && known->alive()) roster_.Judge(*known, kDownStanding);
     return;
   }
-  ++roster_.stats().unanswered;
+  ++roster_.stats().retries;
   if (roster_.options().client || !known->alive()) return;
   if (IsOverdue(*known) && MayDeclare()) {
     roster_.Judge(*known, kDownStanding);

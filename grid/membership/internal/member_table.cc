@@ -12,10 +12,7 @@ bool MemberTable::Reserve() {
   const auto down = std::find_if(known_.begin(), known_.end(), [](const auto& entry) {
     return entry.second.member.state == MemberState::kDown;
   });
-  if (down == known_.end()) {
-    ++limit_reached_;
-    return false;
-  }
+  if (down == known_.end()) return false;
   known_.erase(down);
   return true;
 }
@@ -73,7 +70,6 @@ bool MemberTable::Reset(std::vector<Member> members, TimePoint now) {
     }
     known.member.state = MemberState::kSuspect;
     known.until = now + options_.suspect;
-    ++suspected_;
     changed = true;
   }
   return changed;

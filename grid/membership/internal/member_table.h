@@ -47,8 +47,6 @@ class MemberTable {
   // By name.
   std::vector<Member> Members() const;
   size_t size() const { return known_.size(); }
-  uint64_t suspected() const { return suspected_; }
-  uint64_t limit_reached() const { return limit_reached_; }
 
  private:
   struct Known {
@@ -60,8 +58,6 @@ class MemberTable {
 
   const MemberTableOptions options_;
   std::map<std::string, Known, std::less<>> known_;
-  uint64_t suspected_ = 0;
-  uint64_t limit_reached_ = 0;
 };
 
 }  // namespace grid::internal

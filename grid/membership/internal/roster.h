@@ -44,19 +44,6 @@ struct GossipOptions {
   size_t fan_out = 3;
 };
 
-// Totals, but for what is marked as a gauge.
-struct GossipStats {
-  uint64_t down = 0;       // gauge: incarnations that are known to be down
-  uint64_t suspected = 0;  // times that a member became suspect
-  uint64_t refuted = 0;    // times that we were suspect, and contradicted
-  uint64_t renounced = 0;  // times that we were down for the others, and joined again
-  uint64_t unanswered = 0;
-  uint64_t bad_links = 0;  // times that others reached a member that did not answer us
-  uint64_t ignored = 0;    // facts that can't be right
-  // Facts left out or refused because of a limit; of max_message_bytes, messages that were full.
-  uint64_t member_limit = 0, key_limit = 0, value_limit = 0, message_limit = 0;
-};
-
 // Our own experience with an incarnation of a member. Gossip's.
 struct Contact {
   enum class End {
@@ -115,8 +102,9 @@ class Roster {
 
   const GossipOptions& options() const { return options_; }
   FactTable& facts() { return facts_; }
-  GossipStats& stats() { return stats_; }
-  const GossipStats& stats() const { return stats_; }
+  // GossipMembership::Stats adds the fields that describe the view and its watches.
+  MembershipStats& stats() { return stats_; }
+  const MembershipStats& stats() const { return stats_; }
   // By name, without ourselves.
   std::map<std::string, Known>& known() { return known_; }
   Known* Find(const std::string& name);
@@ -211,7 +199,7 @@ class Roster {
   void JoinAgain(uint64_t incarnation);
 
   GossipOptions options_;  // only the seeds change
-  GossipStats stats_;
+  MembershipStats stats_;
   Duration running_{0};
   bool alone_ = false;
   bool displaced_ = false;

@@ -9,7 +9,7 @@
 #include "grid/directory/internal/incarnation.h"
 #include "grid/membership/internal/directory_member.h"
 #include "grid/membership/internal/gossip.h"
-#include "grid/membership/internal/gossip_member.h"
+#include "grid/membership/internal/published_view.h"
 #include "grid/node/options/compared_settings.h"
 #include "grid/node/reports/load_report.h"
 

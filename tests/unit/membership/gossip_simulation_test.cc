@@ -31,7 +31,7 @@ TEST(GossipSimulation, Members300_AgreeOnAJoinAndACrashWithin10Seconds) {
   expect_seen("a join", world.Add(), MemberState::kUp);
   world.Crash(7);
   expect_seen("a crash", 7, MemberState::kDown);
-  EXPECT_EQ(world.Sum(&GossipStats::renounced), 0u);
+  EXPECT_EQ(world.Sum(&MembershipStats::renounced), 0u);
 }
 
 // What each member sends and receives, while each tells its load every minute.
@@ -73,8 +73,8 @@ TEST(GossipSimulation, LostMessagesAreNotTakenForBrokenLinks) {
 void ExpectNobodyDown(int members) {
   GossipWorld world({.members = members, .loss = 0.01});
   world.RunFor(hours(1));
-  EXPECT_EQ(world.Sum(&GossipStats::renounced), 0u);
-  EXPECT_EQ(world.Sum(&GossipStats::down), 0u);
+  EXPECT_EQ(world.Sum(&MembershipStats::renounced), 0u);
+  EXPECT_EQ(world.Sum(&MembershipStats::tombstones), 0u);
   EXPECT_TRUE(world.RunUntil([&] { return world.Agree(); }, seconds(10)));
 }
 
@@ -108,11 +108,11 @@ void RunFaults(uint64_t seed, int members, Duration time) {
       rested = world.now() + suspended + seconds(5);
     }
     world.RunFor(world.random().Between(milliseconds(100), seconds(8)));
-    ASSERT_EQ(world.Sum(&GossipStats::down), 0u);
+    ASSERT_EQ(world.Sum(&MembershipStats::tombstones), 0u);
   }
   links.clear();
   EXPECT_TRUE(world.RunUntil([&] { return world.Agree(); }, seconds(15)));
-  EXPECT_EQ(world.Sum(&GossipStats::renounced), 0u);
+  EXPECT_EQ(world.Sum(&MembershipStats::renounced), 0u);
 }
 
 TEST(GossipSimulation, FaultsThatPassExpelNobody) {

@@ -28,7 +28,7 @@ class GossipTest : public ::testing::Test {
       return is_apart(from) == is_apart(to) ? Link::kWorks : how;
     };
   }
-  uint64_t Renounced() { return world_->Sum(&GossipStats::renounced); }
+  uint64_t Renounced() { return world_->Sum(&MembershipStats::renounced); }
 
   std::optional<GossipWorld> world_;
 };
@@ -61,8 +61,8 @@ TEST_F(GossipTest, OneBadLinkMakesNobodySuspect) {
     Make({.members = 3});
     world_->link = [how](int from, int to) { return from + to == 1 ? how : Link::kWorks; };
     world_->RunFor(minutes(5));
-    EXPECT_EQ(world_->Sum(&GossipStats::suspected), 0u);
-    EXPECT_GT(world_->Sum(&GossipStats::bad_links), 0u);
+    EXPECT_EQ(world_->Sum(&MembershipStats::suspected), 0u);
+    EXPECT_GT(world_->Sum(&MembershipStats::bad_links), 0u);
     EXPECT_TRUE(world_->Agree());
   }
 }
@@ -70,7 +70,7 @@ TEST_F(GossipTest, OneBadLinkMakesNobodySuspect) {
 TEST_F(GossipTest, ASlowMemberStaysUp) {
   Make({.members = 5, .min_latency = milliseconds(700), .max_latency = milliseconds(900)});
   world_->RunFor(minutes(5));
-  EXPECT_EQ(world_->Sum(&GossipStats::suspected), 0u);
+  EXPECT_EQ(world_->Sum(&MembershipStats::suspected), 0u);
 }
 
 // Such as one whose disk or hypervisor hangs.
@@ -147,7 +147,7 @@ TEST_F(GossipTest, AMemberThatNobodyAnswersSuspectsAll_AndTellsNobody) {
   EXPECT_EQ(world_->roster(4).SeedsUp(), 0u);
   world_->link = nullptr;
   EXPECT_TRUE(world_->RunUntil([&] { return world_->Agree(); }, seconds(4)));
-  EXPECT_EQ(world_->Sum(&GossipStats::refuted), 1u) << "of 4 itself";
+  EXPECT_EQ(world_->Sum(&MembershipStats::refuted), 1u) << "of 4 itself";
   EXPECT_EQ(Renounced(), 0u);
 }
 

@@ -69,7 +69,6 @@ TEST_F(MemberTableTest, AListThatOmitsAMemberOnlyMakesItSuspect) {
   table_.Put(Up("b", 1));
   EXPECT_TRUE(table_.Reset({Up("a", 1)}, start_));
   EXPECT_EQ(Text(), "a1 up, b1 suspect");
-  EXPECT_EQ(table_.suspected(), 1u);
   EXPECT_FALSE(table_.Reset({Up("a", 1)}, start_ + seconds(5))) << "not suspect for longer";
   EXPECT_TRUE(table_.Put(Up("b", 1))) << "there it is";
   EXPECT_EQ(Text(), "a1 up, b1 up");
@@ -92,7 +91,6 @@ TEST_F(MemberTableTest, JoiningIsNotSuspected) {
 TEST_F(MemberTableTest, Limit_WhatIsDownGoesFirst) {
   for (const char* name : {"a", "b", "c"}) table_.Put(Up(name, 1));
   EXPECT_FALSE(table_.Put(Up("d", 1)));
-  EXPECT_EQ(table_.limit_reached(), 1u);
   table_.Remove("b", 1, start_);
   EXPECT_TRUE(table_.Put(Up("d", 1)));
   EXPECT_EQ(Text(), "a1 up, c1 up, d1 up");

@@ -105,7 +105,7 @@ TEST_F(RosterTest, WhatIsDownIsForgotten_ButSeedsAreStillTried) {
   Hear({Standing("a", 5, kDownStanding), Standing("c", 5, kDownStanding)});
   roster_.SetTime(kStart, seconds(59));
   EXPECT_EQ(Text(), "a5 down, c5 down, me100 up");
-  EXPECT_EQ(roster_.stats().down, 2u);
+  EXPECT_EQ(roster_.stats().tombstones, 2u);
   roster_.SetTime(kStart, seconds(60));
   EXPECT_EQ(Text(), "me100 up");
   EXPECT_EQ(roster_.Peers(), (std::set<std::string>{"a", "b"}));
