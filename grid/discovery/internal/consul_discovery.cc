@@ -1,5 +1,3 @@
-#include "grid/discovery/internal/consul_discovery.h"
-
 #include <algorithm>
 #include <boost/json/serialize.hpp>
 #include <chrono>
@@ -13,6 +11,7 @@
 #include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
 #include "grid/directory/internal/json_fields.h"
+#include "grid/discovery/internal/sources.h"
 
 namespace grid::internal {
 namespace {

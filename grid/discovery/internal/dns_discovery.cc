@@ -1,5 +1,3 @@
-#include "grid/discovery/internal/dns_discovery.h"
-
 #include <chrono>
 #include <optional>
 #include <utility>
@@ -7,6 +5,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "grid/discovery/internal/sources.h"
 #include "grid/loop/io_gate.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/runtime/manager/manager_core.h"

@@ -1,5 +1,3 @@
-#include "grid/discovery/internal/kubernetes_discovery.h"
-
 #include <algorithm>
 #include <chrono>
 #include <map>
@@ -11,6 +9,7 @@
 #include "grid/base/host_url.h"
 #include "grid/base/percent_encoding.h"
 #include "grid/directory/internal/json_fields.h"
+#include "grid/discovery/internal/sources.h"
 
 namespace grid::internal {
 namespace {

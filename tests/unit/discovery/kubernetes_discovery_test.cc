@@ -1,4 +1,4 @@
-#include "grid/discovery/internal/kubernetes_discovery.h"
+#include "grid/discovery/internal/sources.h"
 
 #include <gmock/gmock.h>
 
