@@ -34,7 +34,7 @@
 #include "grid/actor/isolated_processes.h"
 #include "grid/admin/plugin_trial.h"
 #include "grid/base/internal/diverted_handlers.h"
-#include "grid/node/node_additions.h"
+#include "grid/node/node_control.h"
 #include "grid/node/node_parts.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/handler_table.h"

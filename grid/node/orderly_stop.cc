@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <chrono>
+#include <deque>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -12,20 +14,88 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/subscription_box.h"
 #include "grid/actor/internal/supervise/kind_host.h"
 #include "grid/actor/internal/supervise/patrol.h"
+#include "grid/actor/internal/system/subscription_ends.h"
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/internal/topic_filter.h"
+#include "grid/actor/kind_starter.h"
 #include "grid/actor/placement.h"
 #include "grid/directory/internal/server/directory_server.h"
 #include "grid/node/members/cluster_discovery.h"
-#include "grid/node/subscriber_moves.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "handlers/delivery.h"
 #include "handlers/internal/status_in.h"
 
 namespace grid::internal {
+
+// SubscriberMoves: starts the subscribed OnCall actors that a stop has ended on other members, because
+// no publication would start them. The starts that callers cause do not wait in this queue.
+//
+// Few starts run at once, so that they do not overload the actors' store. Each failure raises that limit.
+// Failing starts thus overlap instead of adding up, and the actors behind them still get their start.
+//
+// Only the thread of the stop uses it, and polls Advance.
+class SubscriberMoves {
+ public:
+  SubscriberMoves(const NodeParts& parts, const Clock& clock, Duration limit)
+      : parts_(parts),
+        clock_(clock),
+        hurry_(clock.Now() + limit / 2),
+        end_(clock.Now() + limit - limit / 20) {}
+
+  // Begins the starts that are due. Returns whether the stop should wait for any.
+  bool Advance();
+  bool IsFinished() { return !Advance() && !actors_retire_; }
+
+ private:
+  struct Move {
+    RetiredSubscriber subscriber;
+    std::future<absl::StatusOr<StartResult>> outcome = {};
+    int requests = 0;
+  };
+
+  // The second limit applies in the second half of the stop's time.
+  static constexpr size_t kAtOnce = 32, kAtOnceInHurry = 256;
+  // This leaves most of the hosts' `max_under_way` to the starts that callers cause.
+  static constexpr size_t kMostAfterFailures = 2'048;
+  // A slower start continues on its member, and the next request finds the actor running.
+  // The second request is shorter, because a start that fails just at the timeout is never found.
+  static constexpr std::chrono::milliseconds kRequestTimeout{1'000}, kSecondRequestTimeout{200};
+  // So many of the latest slow starts are looked up, at this interval.
+  static constexpr size_t kMostSlowStarts = 512;
+  static constexpr std::chrono::milliseconds kLookupInterval{250};
+  // A member that hangs is suspect by then, and no longer chosen.
+  static constexpr std::chrono::seconds kLongestStall{6};
+  // For this node's publishers to see the new subscriptions, for which they have kept messages.
+  static constexpr std::chrono::milliseconds kTimeToNotice{100};
+
+  bool HasHost(const RetiredSubscriber& subscriber) const;
+
+  void Start(Move move);
+
+  // False while the request is in flight.
+  bool TakeOutcome(Move& move, TimePoint now);
+
+  // Counts the slow starts that have failed, which only the release of their names shows.
+  void CheckSlowStarts(TimePoint now);
+
+  const NodeParts& parts_;
+  const Clock& clock_;
+  const TimePoint hurry_, end_;
+  std::deque<Move> waiting_;
+  std::list<Move> starting_;
+  std::vector<Name> slow_;  // without those of the running lookup
+  std::future<std::vector<Name>> still_held_;
+  size_t looked_up_ = 0, failures_ = 0;
+  TimePoint next_lookup_ = TimePoint::min();
+  TimePoint progress_ = TimePoint::min(), noticed_ = TimePoint::min();
+  bool actors_retire_ = false;
+};
+
 namespace {
 
 // For each step that notifies others. Members that are not reached find out when the lease has expired.
@@ -201,7 +271,115 @@ bool IsVoteNeeded(Manager& manager, const NodeParts& parts) {
   return any_has_work && 2 * staying_voters <= voters.size();
 }
 
+SubscriptionEnds& SubscriptionEndsOf(const NodeParts& parts) {
+  return SystemCore::Of(parts.actors()).subscription_ends();
+}
+
+bool IsStartedBySupervisor(const RetiredSubscriber& subscriber, const NodeParts& parts) {
+  const Kind* const kind = parts.kinds().kinds().Find(subscriber.actor->target().name);
+  return kind != nullptr && kind->activation.count() != nullptr;
+}
+
 }  // namespace
+
+bool SubscriberMoves::Advance() {
+  const TimePoint now = clock_.Now();
+  std::vector<RetiredSubscriber> ended;
+  actors_retire_ = SubscriptionEndsOf(parts_).TakeRetired(ended);
+  for (RetiredSubscriber& subscriber : ended) {
+    if (HasHost(subscriber)) {
+      waiting_.push_back({std::move(subscriber)});
+      progress_ = now;
+    } else if (!IsStartedBySupervisor(subscriber, parts_)) {
+      SubscriptionEndsOf(parts_).ReleaseKept(subscriber);
+    }
+  }
+  std::erase_if(starting_, [&](Move& move) { return TakeOutcome(move, now); });
+  if (now >= end_) return false;
+  if (!waiting_.empty()) CheckSlowStarts(now);
+  const size_t most =
+      std::min((now < hurry_ ? kAtOnce : kAtOnceInHurry) + kAtOnce * failures_, kMostAfterFailures);
+  for (; !waiting_.empty() && starting_.size() < most; waiting_.pop_front()) {
+    if (!HasHost(waiting_.front().subscriber)) continue;
+    if (!waiting_.front().subscriber.IsReleased()) break;
+    Start(std::move(waiting_.front()));
+  }
+  if (waiting_.empty() && starting_.empty()) return now < noticed_;
+  return now < progress_ + kLongestStall;
+}
+
+bool SubscriberMoves::HasHost(const RetiredSubscriber& subscriber) const {
+  const Name name = subscriber.actor->target().name;
+  const Kind* const kind = parts_.kinds().kinds().Find(name);
+  if (kind == nullptr || !kind->activation.on_call()) return false;
+  const std::shared_ptr<const MembershipView> view = parts_.members().View();
+  PlacementQuery query{.name = name};
+  // The starter knows the metrics and the neighbours. Here all members count as having them.
+  for (const Member& member : view->members) {
+    query.metric[member.name] = 0;
+    query.beside.insert(member.name);
+  }
+  return Place(kind->placement, *view, query).ok();
+}
+
+void SubscriberMoves::Start(Move move) {
+  StartRequest request{.name = move.subscriber.actor->target().name};
+  request.policy.deadline = ++move.requests == 2 ? kSecondRequestTimeout : kRequestTimeout;
+  request.policy.back_off.first = std::chrono::milliseconds(1);
+  request.policy.retry_maybe_executed = request.policy.retry_executed = true;
+  request.running.emplace();  // as for a call, the hashes of the names spread the actors
+  const auto outcome = std::make_shared<std::promise<absl::StatusOr<StartResult>>>();
+  move.outcome = outcome->get_future();
+  starting_.push_back(std::move(move));
+  parts_.starter().Start(request, [outcome](const absl::StatusOr<StartResult>& started) {
+    outcome->set_value(started);
+  });
+}
+
+bool SubscriberMoves::TakeOutcome(Move& move, TimePoint now) {
+  if (move.outcome.wait_for(std::chrono::seconds(0)) != std::future_status::ready) return false;
+  const absl::StatusOr<StartResult> started = move.outcome.get();
+  const absl::Status& status = started.status();
+  if (status.ok()) {
+    progress_ = now;
+    noticed_ = now + kTimeToNotice;
+    if (started->already_running) {
+      // Its OnStart may not have subscribed yet, so its former subscriptions stay listed.
+      slow_.push_back(move.subscriber.actor->target().name);
+    } else {
+      SubscriptionEndsOf(parts_).ReleaseKept(move.subscriber);
+    }
+  } else if (absl::IsDeadlineExceeded(status) && DeliveryOf(status) != Delivery::kExecuted) {
+    waiting_.push_front(std::move(move));
+  } else if (!absl::IsResourceExhausted(status) || DeliveryOf(status) == Delivery::kExecuted) {
+    ++failures_;  // a host at its limits is no reason to request more
+  }
+  return true;
+}
+
+void SubscriberMoves::CheckSlowStarts(TimePoint now) {
+  if (still_held_.valid()) {
+    if (still_held_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) return;
+    const std::vector<Name> held = still_held_.get();
+    failures_ += looked_up_ - held.size();
+    slow_.insert(slow_.begin(), held.begin(), held.end());
+  }
+  if (slow_.empty() || now < next_lookup_) return;
+  next_lookup_ = now + kLookupInterval;
+  if (slow_.size() > kMostSlowStarts) slow_.erase(slow_.begin(), slow_.end() - kMostSlowStarts);
+  looked_up_ = slow_.size();
+  const auto outcome = std::make_shared<std::promise<std::vector<Name>>>();
+  still_held_ = outcome->get_future();
+  auto resolved = [outcome, names = slow_](const absl::StatusOr<Resolution>& found) mutable {
+    std::erase_if(names, [&](const Name& name) {
+      return found.ok() && found->complete && !found->stale &&
+             !std::ranges::binary_search(found->entries, name, std::less<>(), &Entry::name);
+    });
+    outcome->set_value(std::move(names));
+  };
+  parts_.directory().Resolve(Selector::Of(std::exchange(slow_, {})), kRequestTimeout,
+                             std::move(resolved));
+}
 
 absl::Status StopInOrder(Manager& manager, const NodeParts* parts, Duration limit,
                          const Clock& clock, WaitForStep wait) {
