@@ -12,18 +12,57 @@
 #include <boost/asio/io_context.hpp>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
-#include "grid/testing/event_queue.h"
+#include "absl/functional/any_invocable.h"
+#include "grid/base/clock.h"
 #include "grid/testing/memory_network.h"
 #include "grid/testing/random.h"
 #include "grid/transport/transport.h"
 
 namespace grid::testing::internal {
+
+// EventQueue: what is going to happen in a MemoryNetwork, in order of time, on the clock's one
+// alarm.
+//
+// Shared by the network and everything that hangs on it. Events run on the io_context they name,
+// never from inside a call that schedules them. One thread.
+class EventQueue {
+ public:
+  using Event = absl::AnyInvocable<void()>;
+  using Id = std::pair<TimePoint, uint64_t>;
+
+  // The clock must drive itself (Clock::NewAlarm).
+  explicit EventQueue(std::shared_ptr<Clock> clock);
+
+  TimePoint Now() const { return clock_->Now(); }
+  // Events at the same time run in the order in which they were scheduled.
+  Id At(TimePoint at, boost::asio::io_context& io, Event event);
+  void Cancel(const Id& id);
+  // Drops what is scheduled, and from now on everything: events own what they act on, which owns
+  // this.
+  void Shutdown();
+
+ private:
+  struct Entry {
+    boost::asio::io_context* io;
+    Event event;
+  };
+  void RunFirst();
+  void SetAlarm();
+
+  const std::shared_ptr<Clock> clock_;
+  uint64_t scheduled_ = 0;
+  bool shut_down_ = false;
+  std::map<Id, Entry> events_;
+  std::unique_ptr<Alarm> alarm_;
+};
 
 // What all links of a network share.
 struct LinkContext {
