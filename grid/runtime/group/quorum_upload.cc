@@ -213,8 +213,10 @@ void QuorumUpload::DropStragglers() {
   const TimePoint now = context().clock->Now();
   Stragglers& known = context().stragglers;
   for (size_t i = 0; i < targets_.size(); ++i) {
-    if (!rules_.IsStraggler(i, known.Contains(targets_[i].name, now))) continue;
-    if (rules_.waiting(i) >= UploadRules::kAllowance) known.Add(targets_[i].name, now);
+    const std::string& route = targets_[i].name;
+    if (!rules_.IsStraggler(i) && !(rules_.IsStalled(i) && known.CutsShort(route, this, now)))
+      continue;
+    if (rules_.waiting(i) >= UploadRules::kAllowance) known.Add(route, rules_.waiting(i), now);
     set_->CountDropped();
     Drop(i, absl::DeadlineExceededError(
                 "dropped as a straggler: it has held up the upload while a quorum was idle"));

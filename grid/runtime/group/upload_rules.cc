@@ -121,12 +121,6 @@ void UploadRules::OnEnded(size_t target, bool succeeded) {
   if (succeeded) succeeded_.Add(target);
 }
 
-bool UploadRules::IsStraggler(size_t target, bool known) const {
-  const bool stalls_again = known && waiting(target) >= kShortWait;
-  return (targets_[target].allowance <= Duration(0) || stalls_again) && IsFull(targets_[target]) &&
-         IsHeld();
-}
-
 bool UploadRules::lost() const {
   QuorumTally possible = succeeded_;
   for (size_t i = 0; i < targets_.size(); ++i) {

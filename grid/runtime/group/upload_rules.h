@@ -73,9 +73,11 @@ class UploadRules {
 
   // Whether a write waits for some targets although a quorum has sent its whole backlog.
   bool IsHeld() const { return wants_write_ && AnyIsFull() && QuorumIsIdle(); }
-  // `known`: the target has hung in another upload. It has no allowance once a message has waited for
-  // it for kShortWait.
-  bool IsStraggler(size_t target, bool known = false) const;
+  bool IsStraggler(size_t target) const {
+    return targets_[target].allowance <= Duration(0) && HoldsUp(target);
+  }
+  // Such a target gets no allowance if it has hung in another upload.
+  bool IsStalled(size_t target) const { return waiting(target) >= kShortWait && HoldsUp(target); }
   // For how long the target has not accepted the message that is being written.
   Duration waiting(size_t target) const { return now_ - targets_[target].write_began; }
   bool IsLive(size_t target) const { return targets_[target].state <= State::kClosed; }
@@ -111,6 +113,7 @@ class UploadRules {
            BytesBehind(target) >= target.room.bytes;
   }
   static void ShrinkRoom(Target& target);
+  bool HoldsUp(size_t target) const { return IsFull(targets_[target]) && IsHeld(); }
   bool AnyIsFull() const;
   bool QuorumIsIdle() const;
 

@@ -1,32 +1,43 @@
 #include "grid/runtime/link/stragglers.h"
 
+#include <algorithm>
 #include <chrono>
 
 namespace grid::internal {
+namespace {
 
-void Stragglers::Add(const std::string& route, TimePoint now) {
-  // Keep the first record short, so that a single pause costs a healthy replica few objects.
-  constexpr std::chrono::seconds kFirstRecord{2}, kFurtherRecords{30};
+// A probe ends within this time. A record expires if no upload becomes its probe for as long.
+constexpr std::chrono::seconds kLongestUploadProbe{3};
+
+}  // namespace
+
+void Stragglers::Add(const std::string& route, Duration waited, TimePoint now) {
+  constexpr Duration kLongestPause = std::chrono::seconds(30);
   std::lock_guard lock(mutex_);
-  std::erase_if(expiries_,
-                [&](const auto& entry) { return entry.second + kFurtherRecords <= now; });
-  TimePoint& expiry = expiries_.try_emplace(route, now + kFirstRecord).first->second;
-  if (expiry <= now) expiry = now + kFurtherRecords;
+  std::erase_if(records_, [&](const auto& entry) {
+    return entry.second.next_probe + kLongestUploadProbe <= now;
+  });
+  Record& record = records_.try_emplace(route, Record{now - waited, now}).first->second;
+  // Scale the pause with the outage, so that it adds little to the objects that the replica misses.
+  record = {record.hung_since, now + std::min((now - record.hung_since) / 4, kLongestPause)};
   any_ = true;
 }
 
 void Stragglers::OnProgress(const std::string& route) {
   if (!any_) return;
   std::lock_guard lock(mutex_);
-  expiries_.erase(route);
-  any_ = !expiries_.empty();
+  records_.erase(route);
+  any_ = !records_.empty();
 }
 
-bool Stragglers::Contains(const std::string& route, TimePoint now) const {
-  if (!any_) return false;
+bool Stragglers::CutsShort(const std::string& route, const void* upload, TimePoint now) {
   std::lock_guard lock(mutex_);
-  const auto found = expiries_.find(route);
-  return found != expiries_.end() && now < found->second;
+  const auto found = records_.find(route);
+  if (found == records_.end()) return false;
+  Record& record = found->second;
+  if (record.next_probe + kLongestUploadProbe <= now) return false;
+  if (record.next_probe <= now) record = {record.hung_since, now + kLongestUploadProbe, upload};
+  return record.probe != upload;
 }
 
 }  // namespace grid::internal

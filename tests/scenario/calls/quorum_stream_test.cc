@@ -143,16 +143,34 @@ TEST_F(QuorumStreamTest, StragglerIsRememberedUntilItMakesProgress) {
   };
   EXPECT_GE(upload(), seconds(2));
   EXPECT_LE(upload(), milliseconds(400));
-  cluster().RunFor(seconds(2));  // it may only have paused
-  EXPECT_GE(upload(), seconds(2));
-  for (int i = 0; i < 20; ++i) EXPECT_LE(upload(), milliseconds(400));
-  cluster().RunFor(seconds(30));
+  // The probes become rarer while it hangs.
+  int probes = 0;
+  for (int i = 0; i < 300; ++i) probes += upload() > milliseconds(400);
+  EXPECT_GE(probes, 2);
+  EXPECT_LE(probes, 15);
+  cluster().RunFor(seconds(40));
   EXPECT_GE(upload(), seconds(2));
   disks_[2].fault = Fault::kNone;
   disks_[2].per_chunk = milliseconds(10);
   upload();
   disks_[2].fault = Fault::kHangs;
   EXPECT_GE(upload(), seconds(2));
+}
+
+TEST_F(QuorumStreamTest, ReplicaWithSlowWritesGetsItsCopiesSoonAfterAPause) {
+  constexpr int kChunks = kFits + 6;
+  disks_[2] = {.fault = Fault::kHangs, .fault_after = 1};
+  Start();
+  const auto copies = [&] {
+    EXPECT_EQ(Put(Open(), kChunks), absl::OkStatus());
+    return ResultOf(2).ok();
+  };
+  const TimePoint recovery = cluster().Now() + seconds(8);
+  while (cluster().Now() < recovery) ASSERT_FALSE(copies());
+  disks_[2].fault = Fault::kNone;
+  disks_[2].per_chunk = milliseconds(300);
+  while (!copies()) ASSERT_LE(cluster().Now(), recovery + seconds(5));
+  EXPECT_TRUE(copies());
 }
 
 TEST_F(QuorumStreamTest, AttachmentIsInUseUntilTheLastTargetHasIt) {
