@@ -29,15 +29,19 @@ std::vector<const PeerHealth*> ConnectedOthers(const GroupSubroute& subroute,
   return others;
 }
 
-// The mean share of failed streams at the peers that are in use; 0 if there is none.
+// The lower median of the shares of failed streams at the peers that are in use; 0 if there is none.
+// With the mean, two failing peers of three would excuse each other.
 double UsualFailureShare(const Rotation<GroupEndpoint>::Endpoints& among) {
-  double sum = 0, peers = 0;
+  std::vector<double> shares;
+  shares.reserve(among.size());
   for (const auto& endpoint : among) {
-    if (endpoint->left || endpoint->stream_health.avoided()) continue;
-    sum += endpoint->stream_health.failure_share();
-    ++peers;
+    if (!endpoint->left && !endpoint->stream_health.avoided())
+      shares.push_back(endpoint->stream_health.failure_share());
   }
-  return sum / std::max(peers, 1.0);
+  if (shares.empty()) return 0;
+  const auto median = shares.begin() + (std::ssize(shares) - 1) / 2;
+  std::nth_element(shares.begin(), median, shares.end());
+  return *median;
 }
 
 StreamHealth::End StreamEndOf(const absl::Status& outcome) {

@@ -63,9 +63,12 @@ void StreamHealth::OnEnded(const Stream& stream, HandlerId handler, End end, boo
   History& history = histories_.at(handler.value());
   GRID_INVARIANT(history.open > 0 && stream.turn <= at.calls);
   history.last_succeeded = end == End::kSucceeded;
-  if (end == End::kSucceeded) history.success_turn = at.calls;
+  if (end == End::kSucceeded) {
+    history.success_turn = at.calls;
+    oldest_success_ = std::min(oldest_success_, stream.turn);
+  }
   if (end != End::kSucceeded || !present) history.unserved_turn = at.calls;
-  const bool new_event = std::max(stream.turn, history.success_turn) > failure_turn_;
+  const bool new_event = stream.turn > std::min(failure_turn_, oldest_success_);
   const bool failed = present && (end == End::kTimedOut ? ShowsHang(stream, handler, others)
                                                         : end == End::kFailed && new_event);
   --history.open;
@@ -94,7 +97,10 @@ bool StreamHealth::ShowsHang(const Stream& stream, HandlerId handler, Others oth
 void StreamHealth::Learn(bool failed, double others_rate, const Position& at) {
   failure_share_ += ((failed ? 1 : 0) - failure_share_) / kAveragedStreams;
   if (failure_share_ < kNegligibleShare) failure_share_ = 0;
-  if (failed) failure_turn_ = at.calls;
+  if (failed) {
+    failure_turn_ = at.calls;
+    oldest_success_ = UINT64_MAX;
+  }
   health_.OnOutcome({failed, Duration::max(), others_rate}, at);
   GRID_INVARIANT(avoided() || !health_.probing());
 }

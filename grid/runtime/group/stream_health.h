@@ -6,7 +6,8 @@
 //
 // A failure is an error for which the peer is responsible:
 //
-// - One event can end all open streams, so their failures count once unless a success lies between them.
+// - One event can end all open streams, so their failures count once, unless an older stream has
+//   succeeded between them.
 // - Watches and long polls time out at every peer. So a timeout is a failure only if no stream of its
 //   handler has succeeded here meanwhile, and another peer has served all, with under half as many open.
 //
@@ -47,7 +48,7 @@ class StreamHealth {
   // True also if no stream of the handler has ended yet.
   bool LastSucceeded(HandlerId handler) const;
 
-  // Must precede Accepts. `usual_share` is the mean failure_share() of the peers that are in use.
+  // Must precede Accepts. `usual_share` is the median failure_share() of the peers that are in use.
   void Advance(const Position& at, double usual_share);
   // OnEnded must follow once.
   Stream OnBegun(HandlerId handler, Choice choice, const Position& at);
@@ -79,6 +80,8 @@ class StreamHealth {
   uint64_t probe_turn_ = 0;                           // of the latest probe
   TimePoint probe_began_;
   uint64_t failure_turn_ = 0;  // of the latest failure that has counted
+  uint64_t oldest_success_ =
+      UINT64_MAX;  // the lowest turn of the streams that have succeeded since
 };
 
 }  // namespace grid::internal

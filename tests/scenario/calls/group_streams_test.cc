@@ -174,6 +174,24 @@ TEST_F(GroupStreamsTest, WatchesStaySpreadAfterOneErrorHasEndedThoseOfAPeer) {
   EXPECT_THAT(Streams(group_->Any(), 30, milliseconds(1), kWatch), Each(10));
 }
 
+TEST_F(GroupStreamsTest, WatchesThatEndOneByOneBetweenShortStreamsCountOnce) {
+  replicas_[1].keeps = true;
+  Streams(group_->Any(), 60);
+  replicas_[1].keeps = false;
+  for (Download::HandlerStream& stream : kept_) {
+    stream.Finish(absl::UnavailableError("new leader"));
+    Streams(group_->Any(), 3);
+  }
+  EXPECT_EQ(group_->Stats().skipped, 0u);
+}
+
+TEST_F(GroupStreamsTest, AvoidTwoPeersThatBeginToFailTogether) {
+  Streams(group_->Any(), 300, milliseconds(1));
+  replicas_[1].streams_end = replicas_[2].streams_end = absl::DataLossError("bad sector");
+  const Shares shares = Streams(group_->Any(), 60, milliseconds(2));
+  EXPECT_LE(shares[1] + shares[2], 8);
+}
+
 TEST_F(GroupStreamsTest, AvoidAFullPeerUntilTheOthersAreFullToo) {
   Streams(group_->Any(), 30);
   const absl::Status full = absl::ResourceExhaustedError("too many streams");
