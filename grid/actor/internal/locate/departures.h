@@ -46,7 +46,7 @@ class Departures {
     const std::shared_ptr<Departure>& record = RecordOf(holder);
     if (record->epoch <= departure.epoch) *record = departure;
     vacant_[holder.target.name] = record;
-    if (vacant_.size() > 2 * size_after_pruning_) Prune();
+    PruneIfDoubled();
   }
   // `entry` lacks the selector's attributes. Returns whether a publisher may wait for its name.
   bool OnDeselected(const Entry& entry, TimePoint now) {
@@ -56,20 +56,38 @@ class Departures {
     *record = {.epoch = entry.epoch, .at = now, .deliberate = true};
     return true;
   }
-  // Returns whether any record is still in use.
+  // `actor` stands for a subscriber of Kind::subscriptions. Its record is that of its latest marker.
+  void OnDeclared(Candidate& actor) {
+    std::weak_ptr<Departure>& record = declared_[actor.target.name];
+    actor.departure = record.lock();
+    record = RecordOf(actor);
+    PruneIfDoubled();
+  }
+  void OnMarkerRemoved(const Name& actor, const Departure& departure) {
+    const auto found = declared_.find(actor);
+    const auto record = found != declared_.end() ? found->second.lock() : nullptr;
+    if (record != nullptr) *record = departure;
+  }
+  size_t size() const { return vacant_.size() + declared_.size(); }
+  // Returns whether the record of any vacant name is still in use.
   bool Prune() {
-    std::erase_if(vacant_, [](const auto& entry) { return entry.second.expired(); });
-    size_after_pruning_ = vacant_.size();
+    const auto unused = [](const auto& entry) { return entry.second.expired(); };
+    std::erase_if(vacant_, unused);
+    std::erase_if(declared_, unused);
+    size_after_pruning_ = size();
     return !vacant_.empty();
   }
 
  private:
+  void PruneIfDoubled() {
+    if (size() > 2 * size_after_pruning_) Prune();
+  }
   static const std::shared_ptr<Departure>& RecordOf(Candidate& holder) {
     if (holder.departure == nullptr) holder.departure = std::make_shared<Departure>();
     return holder.departure;
   }
 
-  std::map<Name, std::weak_ptr<Departure>> vacant_;
+  std::map<Name, std::weak_ptr<Departure>> vacant_, declared_;
   size_t size_after_pruning_ = 0;
 };
 

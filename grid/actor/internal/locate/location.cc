@@ -83,7 +83,6 @@ struct Location::Details {
   bool tracks_missing = false;
   std::map<TargetKey, Missing> missing;
   Departures departures;
-  std::map<Name, Departure> removed_markers;  // the latest, by their actor
   void OnLaterHolder(const TargetKey& key) {
     for (auto at = missing.lower_bound({key.first, 0}); at != missing.end() && at->first < key;
          ++at)
@@ -143,7 +142,7 @@ void Location::NoteDepartures(bool watched) {
     Departure departure{.epoch = gone->target.epoch,
                         .at = table_->clock().Now(),
                         .deliberate = gone->unsubscribed == true};
-    if (gone->subscribed != nullptr) d.removed_markers[*gone->subscribed] = departure;
+    if (gone->subscribed != nullptr) d.departures.OnMarkerRemoved(*gone->subscribed, departure);
     departure.orderly = watched && up && !gone->unsubscribed.has_value() && !gone->may_return &&
                         !gone->follows_actor;
     d.departures.OnUnlisted(*gone, departure);
@@ -152,7 +151,6 @@ void Location::NoteDepartures(bool watched) {
 
 Departure Location::DepartureOf(const Candidate& candidate) {
   std::lock_guard lock(mutex_);
-  if (candidate.target.epoch == 0) return details().removed_markers[candidate.target.name];
   const bool gone =
       candidate.departure != nullptr && candidate.departure->epoch >= candidate.target.epoch;
   return gone ? *candidate.departure : Departure();
@@ -593,9 +591,14 @@ std::vector<CandidatePtr> Location::Holders(const Name& name) {
   return holder_ != nullptr ? std::vector{holder_} : details().targets.Holders(name);
 }
 
-std::set<Name> Location::Subscribed() {
+std::vector<CandidatePtr> Location::Subscribed() {
   std::lock_guard lock(mutex_);
-  return details().targets.Subscribed();
+  std::vector<CandidatePtr> actors;
+  for (const Name& actor : details().targets.Subscribed()) {
+    actors.push_back(std::make_shared<Candidate>(Entry{.name = actor}, table_->self()));
+    details_->departures.OnDeclared(*actors.back());
+  }
+  return actors;
 }
 
 PatternMatch Location::Match(std::string_view topic) {

@@ -88,7 +88,8 @@ class Location : public std::enable_shared_from_this<Location> {
   CandidatePtr Another(const Routing& routing, LoadBalancer::Cursor& cursor,
                        std::span<const CandidatePtr> tried);
   std::vector<CandidatePtr> Holders(const Name& name);
-  std::set<Name> Subscribed();
+  // The actors that have a marker here, as targets without an epoch.
+  std::vector<CandidatePtr> Subscribed();
   // For LocationTable::Patterns.
   PatternMatch Match(std::string_view topic);
   // Null if the target is not known.

@@ -205,7 +205,7 @@ void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> com
   if (status.ok() && isolated && options_.isolate == nullptr) {
     status = absl::UnimplementedError(absl::StrCat(
         name.text(), " is to be isolated, and this program starts no processes for actors: set ",
-        "NodeOptions::isolated_actors or KindHostOptions::isolate",
+        "NodeOptions::isolated_actors",
         kind->placement.isolated() ? "" : ", or ask for a placement without isolated(...)"));
   }
   if (status.ok()) status = Enter();

@@ -77,11 +77,11 @@ void Audience::UpdateDeclared() {
   const Selector& selector = to_->selector();
   if (!selector.under().has_value() || !selector.where().empty()) return;
   declared_.clear();
-  for (const Name& actor : to_->outbox().Subscribed()) {
+  for (const CandidatePtr& target : to_->outbox().Subscribed()) {
+    const Name& actor = target->target.name;
     // An actor below the path is an ordinary subscriber, and must not get a second copy.
     if (selector.under()->Contains(actor) || selector.except().contains(actor)) continue;
-    declared_.emplace(actor,
-                      std::make_shared<Candidate>(Entry{.name = actor}, to_->context().self()));
+    declared_.emplace(actor, target);
   }
 }
 
