@@ -14,7 +14,7 @@
 #include "bench/peers/grpc_client.h"
 #include "bench/peers/grpc_server.h"
 #include "bench/peers/grpc_wire_echo.h"
-#include "grid/base/read_file.h"
+#include "grid/base/text_file.h"
 
 namespace grid::bench {
 namespace {

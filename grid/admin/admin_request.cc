@@ -6,9 +6,8 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
-#include "grid/base/percent_encoding.h"
+#include "grid/base/escape.h"
 #include "grid/base/text.h"
-#include "grid/transport/origin.h"
 #include "grid/transport/upgrade.h"
 
 namespace grid::admin {

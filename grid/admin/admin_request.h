@@ -38,7 +38,7 @@ struct PageRequest {
   uint64_t Number(std::string_view key) const;
 };
 
-// The web pages that may use the port (grid/transport/origin.h).
+// The web pages that may use the port (grid/transport/upgrade.h).
 struct AllowedSites {
   bool checks_host = false;               // then the field Host must be an address or in `hosts`
   std::vector<std::string> hosts = {};    // see IsAllowedHost

@@ -4,6 +4,7 @@
 #ifndef GRID_GRID_BASE_ESCAPE_H_
 #define GRID_GRID_BASE_ESCAPE_H_
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -19,6 +20,13 @@ std::string Escaped(std::string_view text, std::string_view keep = {});
 
 // For serialised JSON in UTF-8: writes the control characters that JSON allows in strings as \uNNNN.
 std::string EscapedJson(std::string_view json);
+
+// Percent-encodes a part of a URL (RFC 3986).
+// Leaves only the unreserved characters and those in `keep` as they are.
+std::string PercentEncoded(std::string_view text, std::string_view keep = {});
+
+// Nothing if a percent sign is not followed by two hexadecimal digits.
+std::optional<std::string> PercentDecoded(std::string_view text);
 
 }  // namespace grid::internal
 

@@ -6,12 +6,15 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdint>
 #include <filesystem>
+#include <fstream>
 #include <string_view>
 #include <system_error>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/status/status.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 
 namespace grid::internal {
@@ -19,6 +22,8 @@ namespace {
 
 constexpr std::string_view kUtf8Mark = "\xEF\xBB\xBF";
 constexpr std::string_view kUtf16Marks[] = {"\xFF\xFE", "\xFE\xFF"};
+constexpr size_t kMaxSecretBytes = 4096;
+constexpr size_t kFirstPart = size_t{64} << 10;
 
 absl::Status ReadError(const std::string& path, int error) {
   std::string text =
@@ -88,6 +93,40 @@ absl::Status MakePlainText(const std::string& path, std::string* text) {
   }
   if (begins(kUtf8Mark)) text->erase(0, kUtf8Mark.size());
   return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> ReadFile(const std::string& path, size_t limit) {
+  std::ifstream file(path, std::ios::binary);
+  if (!file) return absl::NotFoundError(absl::StrCat("can't open ", path));
+  const auto too_large = [&] {
+    return absl::InvalidArgumentError(absl::StrCat(path, " has more than ", limit, " bytes"));
+  };
+  std::error_code unknown;
+  const uintmax_t size = std::filesystem::file_size(path, unknown);
+  if (!unknown && size > limit) return too_large();
+  const size_t first_part = unknown || size == 0 ? kFirstPart : static_cast<size_t>(size);
+  std::string content;
+  // Peek before growing, because one more byte would double the capacity.
+  while (file.peek() != std::ifstream::traits_type::eof()) {
+    const size_t begin = content.size();
+    if (begin == limit) return too_large();
+    content.resize(std::min(std::max(first_part, 2 * begin), limit));
+    file.read(content.data() + begin, static_cast<std::streamsize>(content.size() - begin));
+    content.resize(begin + static_cast<size_t>(file.gcount()));
+  }
+  if (file.bad()) return absl::UnavailableError(absl::StrCat("can't read ", path));
+  return content;
+}
+
+absl::StatusOr<std::string> ReadSecret(const char* option, const std::string& path) {
+  absl::StatusOr<std::string> text = ReadFile(path, kMaxSecretBytes);
+  const absl::Status read = text.ok() ? MakePlainText(path, &*text) : text.status();
+  if (!read.ok()) return absl::InvalidArgumentError(absl::StrCat(option, ": ", read.message()));
+  const absl::string_view secret = absl::StripTrailingAsciiWhitespace(*text);
+  if (secret.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(option, ": ", path, " is empty"));
+  }
+  return std::string(secret);
 }
 
 }  // namespace grid::internal

@@ -1,5 +1,5 @@
-// ReadTextFile: reads a small text file (tokens, certificates, settings), and its version, by which
-// a later change is noticed.
+// Reads the files that options name, such as tokens, certificates and settings. ReadTextFile also
+// returns the file's version, by which a later change is noticed.
 //
 //   absl::StatusOr<TextFile> file = ReadTextFile(path, 64 << 10);
 //   ... LookAtFile(path) != file->version ...         // it has been written or replaced
@@ -37,6 +37,14 @@ std::string AbsolutePath(const std::string& path);
 
 // Takes the byte order mark off `text`, which was read from `path`. kInvalidArgument: UTF-16.
 absl::Status MakePlainText(const std::string& path, std::string* text);
+
+// Reads a file, a pipe or a terminal to its end, byte for byte. Errors name it; kInvalidArgument:
+// it has more than `limit` bytes.
+absl::StatusOr<std::string> ReadFile(const std::string& path, size_t limit);
+
+// Reads a password of at most 4 KiB from a file or a pipe, without white space at its end.
+// kInvalidArgument names the file and `option`.
+absl::StatusOr<std::string> ReadSecret(const char* option, const std::string& path);
 
 }  // namespace grid::internal
 

@@ -15,7 +15,7 @@
 #include "grid/directory/internal/etcd/etcd_keys.h"
 #include "grid/directory/internal/state_record.h"
 #include "grid/loop/io_strand.h"
-#include "grid/loop/retry_timer.h"
+#include "grid/loop/retries.h"
 
 namespace grid {
 namespace internal {

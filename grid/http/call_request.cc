@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
-#include "grid/base/percent_encoding.h"
+#include "grid/base/escape.h"
 #include "grid/base/text.h"
 #include "grid/http/http_error.h"
 #include "grid/json/json_parser.h"

@@ -9,7 +9,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/escape.h"
-#include "grid/base/percent_encoding.h"
 #include "grid/http/gateway.h"
 #include "grid/node.h"
 #include "grid/runtime/manager/manager_core.h"

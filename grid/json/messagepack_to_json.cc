@@ -9,7 +9,6 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
-#include "grid/base/byte_scan.h"
 #include "grid/base/escape.h"
 #include "grid/base/text.h"
 #include "grid/json/json_parser.h"

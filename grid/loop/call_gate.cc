@@ -3,7 +3,7 @@
 #include <limits>
 #include <utility>
 
-#include "grid/base/thread_number.h"
+#include "grid/base/totals.h"
 #include "handlers/internal/futex.h"
 
 namespace grid::internal {

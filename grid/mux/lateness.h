@@ -14,13 +14,38 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 
 #include "grid/base/clock.h"
 #include "grid/mux/link_rate.h"
-#include "grid/mux/misses.h"
 
 namespace grid {
+
+// Misses: the evidence that the calls in a queue miss their deadlines. Without it, a queue gives each
+// call the benefit of the doubt. No threads, no clock.
+class Misses {
+ public:
+  void OnSuccess() { level_ -= level_ > 0 ? 1 : 0; }
+  void OnMiss(Duration timeout, TimePoint now) {
+    level_ = std::min(((now - last_) / 5 < timeout_ ? level_ : 0) + kPerMiss, kFull);
+    timeout_ = timeout;
+    last_ = now;
+  }
+  // Whether calls with about this timeout have often missed it lately.
+  bool Threaten(Duration timeout, TimePoint now) const {
+    return timeout / 2 <= timeout_ && Threaten(now);
+  }
+  bool Threaten(TimePoint now) const { return level_ >= kThreat && (now - last_) / 5 < timeout_; }
+
+ private:
+  // A leaky bucket, which fills while more than one call in 20 misses its deadline.
+  static constexpr uint32_t kPerMiss = 20, kThreat = 50, kFull = 100;
+
+  uint32_t level_ = 0;
+  Duration timeout_{0};  // of the last call that missed it
+  TimePoint last_ = {};
+};
 
 // Deadlines that are closer count as equal, so that calls with one timeout keep their order.
 inline constexpr std::chrono::milliseconds kDeadlineTolerance{100};

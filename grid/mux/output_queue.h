@@ -58,7 +58,6 @@
 #include "grid/mux/lanes.h"
 #include "grid/mux/lateness.h"
 #include "grid/mux/link_rate.h"
-#include "grid/mux/split_size.h"
 #include "handlers/priority.h"
 #include "serialization/attachment.h"
 #include "serialization/buffer_pool.h"

@@ -4,7 +4,6 @@
 
 #include "grid/loop/io_strand.h"
 #include "grid/transport/adopted.h"
-#include "grid/transport/beast_config.h"
 #include "grid/transport/channel.h"
 #include "grid/transport/server_handshake.h"
 #include "grid/transport/socket_options.h"

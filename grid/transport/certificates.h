@@ -1,7 +1,7 @@
 // Certificates: the OpenSSL contexts for TlsOptions; reads the files again when they change.
 //
 // Thread-safe. New files are not used if our certificate in them fails a check that the present one
-// passes (certificate_checks.h).
+// passes.
 //
 //   auto certificates = Certificates::Open(options, clock, log);
 //   if (!certificates.ok()) return certificates.status();
@@ -11,7 +11,9 @@
 
 #include <openssl/ssl.h>
 
+#include <array>
 #include <boost/asio/ssl/context.hpp>
+#include <cmath>
 #include <cstdint>
 #include <memory>
 #include <mutex>
@@ -21,13 +23,33 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/base/watched_file.h"
-#include "grid/transport/certificate_checks.h"
 #include "grid/transport/network.h"
 
 namespace grid::internal {
+
+// The checks that a node makes of its own certificate, as its peers would. Any thread.
+struct OwnCertificate {
+  enum Check { kHost, kPurpose, kAuthority, kChecks };
+
+  // For each check, why it fails; empty if it passes.
+  std::array<std::string, kChecks> faults;
+  // The period in which the certificate, its chain and its CA are all valid.
+  WallTime valid_from, expiry;
+  // When the last sixth of one of their lifetimes begins, but at most 14 days before its end. Tools
+  // that renew certificates have done so by then.
+  WallTime renew_by;
+};
+
+// `context` has a certificate, and trusts the CAs of `options`.
+OwnCertificate CheckOwnCertificate(SSL_CTX* context, const TlsOptions& options);
+
+// Why the CAs of `context` do not certify `certificate`, whatever the time is; empty if they do.
+// `chain`: its intermediate certificates; may be null.
+std::string WhyUntrusted(SSL_CTX* context, X509* certificate, STACK_OF(X509) * chain);
 
 using TlsContext = std::shared_ptr<asio::ssl::context>;
 
@@ -83,6 +105,18 @@ class Certificates : public std::enable_shared_from_this<Certificates> {
   std::mutex mutex_;
   std::shared_ptr<WatchedFile<Loaded>> files_ ABSL_GUARDED_BY(mutex_);
 };
+
+// For a certificate whose lifetime is not known.
+inline constexpr double kCertificateWarningDays = 14;
+
+// The warning about a certificate that expires soon, for the log, gridctl status and the console.
+// It follows the name of a node. `days`: as ManagerStats::certificate_days.
+inline std::string CertificateProblem(double days) {
+  if (days <= 0) return "has an expired certificate or CA, so new connections fail; replace it";
+  const auto left = static_cast<int>(std::ceil(days < 1 ? 24 * days : days));
+  return absl::StrCat("has a certificate or CA that expires within ", left,
+                      days < 1 ? " hour" : " day", left == 1 ? "" : "s", "; replace it");
+}
 
 }  // namespace grid::internal
 

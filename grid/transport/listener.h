@@ -7,8 +7,8 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "grid/transport/beast_config.h"
 #include "grid/transport/network.h"
+#include "grid/transport/server_handshake.h"
 
 namespace grid::internal {
 

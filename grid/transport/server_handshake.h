@@ -17,14 +17,25 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "grid/base/clock.h"
+#include "grid/base/log.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/adopted.h"
-#include "grid/transport/beast_config.h"
+#include "grid/transport/certificates.h"
 #include "grid/transport/channel.h"
 #include "grid/transport/network.h"
 #include "grid/transport/upgrade.h"
 
 namespace grid::internal {
+
+// BeastConfig: what dialler, listener and transports of one BeastNetwork have in common. Read only.
+struct BeastConfig {
+  std::shared_ptr<Certificates> certificates;  // null: none are needed
+  TransportLimits limits;
+  SocketOptions sockets;
+  std::shared_ptr<Clock> clock;
+  std::shared_ptr<LogSink> log;
+};
 
 class ServerHandshake final : public std::enable_shared_from_this<ServerHandshake> {
  public:

@@ -25,11 +25,8 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/frame_reader.h"
 #include "grid/transport/frame_writer.h"
-#include "grid/transport/receive_mark.h"
-#include "grid/transport/retransmission_cap.h"
 #include "grid/transport/socket_options.h"
 #include "grid/transport/transport.h"
-#include "grid/transport/unsent_allowance.h"
 #include "serialization/bytes.h"
 
 namespace grid::internal {

@@ -3,7 +3,6 @@
 #include <atomic>
 
 #include "handlers/internal/reserved_ids.h"
-#include "handlers/internal/reserved_subroutes.h"
 #include "handlers/internal/user_code.h"
 
 namespace grid::internal {

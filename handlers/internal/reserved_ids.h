@@ -44,6 +44,9 @@ constexpr bool Contains(HandlerId id) {
   return id.value() >= kRenewLease.value() && id.value() <= kConfirmNames.value();
 }
 
+// The subroutes of these handlers.
+inline constexpr char kLostActorsSubroute[] = "lost";  // of kStartActor
+
 }  // namespace grid::internal::reserved
 
 #endif  // GRID_HANDLERS_INTERNAL_RESERVED_IDS_H_

@@ -4,8 +4,6 @@
 set(grid_cold_code
     grid/rpc/authenticator
     grid/base/env_file
-    grid/base/percent_encoding
-    grid/base/read_file
     grid/base/standard_error_log
     grid/base/text_cursor
     grid/base/text_file
@@ -34,14 +32,12 @@ set(grid_cold_code
     grid/rpc/stats
     grid/transport/adopter
     grid/transport/beast_network
-    grid/transport/certificate_checks
     grid/transport/certificates
     grid/transport/dns_records
     grid/transport/http_client
     grid/transport/http_io
     grid/transport/listener
     grid/transport/name_lookup
-    grid/transport/origin
     grid/transport/server_handshake
     grid/transport/spawn
     grid/transport/tcp_connector

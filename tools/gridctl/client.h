@@ -16,7 +16,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "grid/admin/settings/duration_option.h"
+#include "grid/admin/settings/flag_values.h"
 #include "grid/admin/settings/node_flags.h"
 #include "grid/base/log.h"
 #include "grid/manager.h"

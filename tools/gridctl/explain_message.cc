@@ -11,7 +11,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
-#include "grid/base/hex_byte.h"
 #include "grid/base/text.h"
 #include "serialization/checksum.h"
 #include "serialization/control_payloads.h"

@@ -17,8 +17,8 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "grid/actor/internal/supervise/rebalancer.h"
-#include "grid/admin/report/cluster_format.h"
 #include "grid/admin/report/handler_table.h"
+#include "grid/admin/report/listings.h"
 #include "grid/admin/report/stats_format.h"
 #include "grid/admin/report/text_table.h"
 #include "grid/base/error_kind.h"
@@ -27,7 +27,7 @@
 #include "grid/directory/internal/incarnation.h"
 #include "grid/node/options/compared_settings.h"
 #include "grid/node/reports/load_report.h"
-#include "grid/runtime/access/certificate_expiry.h"
+#include "grid/transport/certificates.h"
 
 namespace grid::admin {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "grid/admin/settings/duration_option.h"
+#include "grid/admin/settings/flag_values.h"
 #include "grid/node/options/manager_options.h"
 
 namespace grid::admin {

@@ -8,7 +8,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/error_kind.h"
-#include "grid/base/read_file.h"
+#include "grid/base/text_file.h"
 #include "grid/runtime/manager/handshake.h"
 
 namespace grid::internal {

@@ -15,7 +15,7 @@
 
 #include "absl/status/statusor.h"
 #include "grid/discovery.h"
-#include "grid/loop/retry_timer.h"
+#include "grid/loop/retries.h"
 #include "grid/transport/http_client.h"
 
 namespace grid::internal {

@@ -6,8 +6,8 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "grid/base/escape.h"
 #include "grid/base/host_url.h"
-#include "grid/base/percent_encoding.h"
 #include "grid/directory/internal/json_fields.h"
 #include "grid/discovery/internal/sources.h"
 

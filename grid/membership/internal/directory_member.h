@@ -34,7 +34,7 @@
 #include "grid/directory/directory.h"
 #include "grid/directory/internal/name_holder.h"
 #include "grid/loop/io_strand.h"
-#include "grid/loop/retry_timer.h"
+#include "grid/loop/retries.h"
 #include "grid/membership/internal/member_table.h"
 #include "grid/membership/internal/published_view.h"
 #include "grid/membership/internal/tombstones.h"

@@ -19,7 +19,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
 #include "grid/directory/internal/election/election.h"
-#include "grid/directory/internal/election/member_links.h"
+#include "grid/directory/internal/peer_access.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/manager.h"
 #include "grid/membership/membership.h"

@@ -11,7 +11,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "grid/base/host_url.h"
-#include "grid/base/read_file.h"
+#include "grid/base/text_file.h"
 #include "grid/directory/internal/client/directory_client.h"
 #include "grid/node/options/manager_options.h"
 

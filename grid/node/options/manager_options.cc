@@ -18,7 +18,6 @@
 #include "grid/authenticator.h"
 #include "grid/base/env_file.h"
 #include "grid/base/host_url.h"
-#include "grid/base/read_file.h"
 #include "grid/base/text_file.h"
 #include "grid/directory/internal/election/election.h"
 #include "grid/discovery/internal/seeds.h"

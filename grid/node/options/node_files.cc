@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "grid/base/read_file.h"
 #include "grid/base/text_file.h"
 #include "grid/base/watched_file.h"
 #include "grid/runtime/manager/manager_core.h"

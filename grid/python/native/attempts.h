@@ -13,7 +13,6 @@
 #include <vector>
 
 #include "grid/runtime/group/group_call.h"
-#include "grid/runtime/group/group_stream.h"
 #include "grid/runtime/group/peer_set.h"
 #include "grid/runtime/manager/connection_pin.h"
 #include "grid/runtime/manager/manager_core.h"

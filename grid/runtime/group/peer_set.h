@@ -9,6 +9,7 @@
 #define GRID_GRID_RUNTIME_GROUP_PEER_SET_H_
 
 #include <atomic>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -33,9 +34,11 @@
 #include "grid/runtime/group/stream_health.h"
 #include "grid/stats.h"
 #include "handlers/handler_id.h"
+#include "handlers/requester.h"
 
 namespace grid::internal {
 
+class ManagerContext;
 class ManagerCore;
 class Peer;
 
@@ -201,6 +204,13 @@ class PeerSet {
 
   std::shared_ptr<void> source_;
 };
+
+// Waits for all peers at once, until enough of them take calls or too many
+// have failed. A draining peer counts only after the first dial of every peer has ended, because one of
+// those dials may still reach a peer that takes calls.
+void WaitForEnoughConnections(const ManagerContext& context, const std::vector<ChosenPeer>& peers,
+                              size_t needed, std::chrono::milliseconds timeout,
+                              WriteHandler completion);
 
 }  // namespace grid::internal
 

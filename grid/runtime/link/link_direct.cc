@@ -4,13 +4,13 @@
 // for it only costs time. So the thread takes the loop's lock, if that is free, and queues the message
 // in the session. It releases the lock before the system call, during which it is likely to be
 // preempted. Meanwhile the link has a write in progress like any other. A caller that is slow with
-// large responses does the same beside other calls, so that the peer need not wait (caller_pace.h).
+// large responses does the same beside other calls, so that the peer need not wait (CallerPace).
 //
 // An attachment's `release` may start calls, or take a mutex that the caller holds. So the I/O thread
 // runs that of a request after the write, and the handler's thread that of a response, without the lock.
 #include <utility>
 
-#include "grid/mux/split_size.h"
+#include "grid/mux/link_rate.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/link/link.h"
 #include "handlers/recycling_new.h"

@@ -8,11 +8,14 @@
 #include <atomic>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <random>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -24,10 +27,8 @@
 #include "grid/runtime/access/credentials.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/link/handler_calls.h"
-#include "grid/runtime/link/link_table.h"
+#include "grid/runtime/link/lagging_replicas.h"
 #include "grid/runtime/link/orphans.h"
-#include "grid/runtime/link/stragglers.h"
-#include "grid/runtime/link/trailing_streams.h"
 #include "grid/runtime/scheduler/stream_work.h"
 #include "handlers/handler_table.h"
 #include "handlers/internal/interceptor_chain.h"
@@ -35,6 +36,44 @@
 #include "serialization/zstd_codec.h"
 
 namespace grid {
+
+class Link;
+
+// LinkTable: the links of a manager that may still start handlers, also those whose Peer has been
+// replaced or removed. Any thread.
+class LinkTable {
+ public:
+  // The name of a member or client, which is empty for other links, and Caller::connection.
+  using Key = std::pair<std::string, uint64_t>;
+
+  void Add(const Key& key, const std::shared_ptr<Link>& link) {
+    const std::lock_guard lock(mutex_);
+    links_.emplace(key, link);
+  }
+  void Remove(const Key& key) {
+    const std::lock_guard lock(mutex_);
+    links_.erase(key);
+  }
+  // Null if that member or client has none.
+  std::shared_ptr<Link> Find(const std::string& name) const {
+    const std::lock_guard lock(mutex_);
+    const auto found = links_.lower_bound({name, 0});
+    return found != links_.end() && found->first.first == name ? found->second.lock() : nullptr;
+  }
+  std::vector<std::shared_ptr<Link>> All() const {
+    std::vector<std::shared_ptr<Link>> all;
+    const std::lock_guard lock(mutex_);
+    for (const auto& [key, weak] : links_) {
+      if (auto link = weak.lock()) all.push_back(std::move(link));
+    }
+    return all;
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::map<Key, std::weak_ptr<Link>> links_ ABSL_GUARDED_BY(mutex_);
+};
+
 class Dispatcher;
 class PoolTrimmer;
 class WorkerPool;

@@ -18,6 +18,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -28,12 +29,12 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
+#include "grid/base/clock.h"
 #include "grid/base/light_mutex.h"
 #include "grid/loop/alarms.h"
 #include "grid/mux/session.h"
 #include "grid/runtime/io/activity.h"
 #include "grid/runtime/link/link.h"
-#include "grid/runtime/link/stream_idle_timeout.h"
 #include "grid/runtime/link/stream_inbox.h"
 #include "grid/runtime/link/stream_outbox.h"
 #include "grid/runtime/scheduler/stream_work.h"
@@ -42,6 +43,54 @@
 #include "handlers/stream.h"
 
 namespace grid {
+
+// StreamIdleTimeout: adds up how long the reads of a stream have waited since the peer last sent data.
+//
+// It has no lock: its StreamEnd guards it. A read does not move the alarm. The alarm may therefore fire
+// early, and Check then sets it again.
+class StreamIdleTimeout {
+ public:
+  // `on_alarm` must lead to a call of Check. `alarms` must outlive this object.
+  StreamIdleTimeout(Duration limit, internal::Alarms& alarms, std::function<void()> on_alarm)
+      : limit_(limit), alarms_(alarms), on_alarm_(std::move(on_alarm)) {}
+
+  void OnReadWaits() {
+    due_ = alarms_.Now() + left_;
+    if (!alarm_.has_value()) alarm_ = alarms_.At(*due_, on_alarm_);
+  }
+  void OnReadCancelled() {
+    if (due_.has_value()) left_ = *due_ - alarms_.Now();
+    due_.reset();
+  }
+  void OnFragment() {
+    left_ = limit_;
+    if (due_.has_value()) OnReadWaits();
+  }
+  void OnMessage() {
+    left_ = limit_;
+    due_.reset();
+  }
+  void OnEnd() {
+    if (alarm_.has_value()) alarms_.Cancel(*alarm_);
+  }
+
+  // Returns true if the reads have waited for the whole limit.
+  bool Check() {
+    alarm_.reset();
+    if (!due_.has_value()) return left_ <= Duration::zero();
+    if (*due_ <= alarms_.Now()) return true;
+    alarm_ = alarms_.At(*due_, on_alarm_);
+    return false;
+  }
+
+ private:
+  const Duration limit_;
+  internal::Alarms& alarms_;
+  const std::function<void()> on_alarm_;
+  Duration left_ = limit_;        // for the next read
+  std::optional<TimePoint> due_;  // while a read waits
+  std::optional<internal::Alarms::Id> alarm_;
+};
 
 // What the caller of a stream asked for; kept until there is a link.
 struct OutgoingStream {

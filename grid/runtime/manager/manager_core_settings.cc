@@ -6,9 +6,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/runtime/access/access_rules.h"
-#include "grid/runtime/access/certificate_expiry.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
+#include "grid/transport/certificates.h"
 
 namespace grid::internal {
 namespace {

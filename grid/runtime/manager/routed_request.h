@@ -23,7 +23,7 @@
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
 #include "grid/loop/alarms.h"
-#include "grid/loop/retry_progress.h"
+#include "grid/loop/retries.h"
 #include "handlers/call_meta.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/nested_call.h"

@@ -18,7 +18,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "grid/loop/waiting_line.h"
+#include "grid/loop/waiting_list.h"
 #include "grid/mux/lanes.h"
 #include "grid/options.h"
 #include "handlers/handler_id.h"

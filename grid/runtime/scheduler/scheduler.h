@@ -43,7 +43,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/node_hash_map.h"
-#include "grid/mux/misses.h"
+#include "grid/mux/lateness.h"
 #include "grid/mux/output_queue.h"
 #include "grid/runtime/scheduler/batch_meter.h"
 #include "grid/runtime/scheduler/inline_policy.h"

@@ -13,7 +13,7 @@
 
 #include "grid/authenticator.h"
 #include "grid/authorization.h"
-#include "grid/http/conversion_queue.h"
+#include "grid/http/gateway.h"
 #include "grid/manager.h"
 #include "grid/node/reports/offered_handlers.h"
 #include "grid/testing/capture_log.h"

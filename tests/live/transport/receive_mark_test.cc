@@ -1,5 +1,5 @@
 // A link that was fast, and slows down or stops within a large frame. Real sockets on a virtual clock.
-#include "grid/transport/receive_mark.h"
+#include "grid/transport/socket_options.h"
 
 #include <gtest/gtest.h>
 

@@ -5,7 +5,6 @@
 
 #include <boost/asio/io_context.hpp>
 
-#include "grid/transport/retransmission_cap.h"
 #include "tests/live/default_pair.h"
 
 namespace grid::internal {

@@ -1,4 +1,4 @@
-#include "grid/base/percent_encoding.h"
+#include "grid/base/escape.h"
 
 #include <gtest/gtest.h>
 

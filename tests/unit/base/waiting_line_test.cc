@@ -1,4 +1,4 @@
-#include "grid/loop/waiting_line.h"
+#include "grid/loop/waiting_list.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

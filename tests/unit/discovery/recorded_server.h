@@ -15,7 +15,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "grid/base/read_file.h"
+#include "grid/base/text_file.h"
 #include "grid/discovery/internal/api_caller.h"
 #include "grid/testing/virtual_clock.h"
 #include "tests/paths.h"

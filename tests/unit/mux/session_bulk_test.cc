@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "grid/mux/split_size.h"
+#include "grid/mux/link_rate.h"
 #include "serialization/split.h"
 #include "tests/unit/mux/session_fixture.h"
 

@@ -1,4 +1,4 @@
-#include "grid/transport/origin.h"
+#include "grid/transport/upgrade.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // The unsent bytes of a connection follow the rate that it has carried.
-#include "grid/transport/unsent_allowance.h"
+#include "grid/transport/socket_options.h"
 
 #include <gtest/gtest.h>
 

@@ -13,7 +13,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "grid/base/read_file.h"
 #include "grid/base/text_cursor.h"
 #include "grid/base/text_file.h"
 #include "tools/gridctl/bench/bench_link.h"

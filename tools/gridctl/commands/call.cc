@@ -7,7 +7,7 @@
 #include <string>
 
 #include "grid/admin/settings/command_line.h"
-#include "grid/base/read_file.h"
+#include "grid/base/text_file.h"
 #include "handlers/requester.h"
 #include "handlers/single_handler.h"
 #include "tools/gridctl/client.h"

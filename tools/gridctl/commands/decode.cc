@@ -4,7 +4,7 @@
 #include <string>
 
 #include "grid/admin/settings/node_flags.h"
-#include "grid/base/read_file.h"
+#include "grid/base/text_file.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/explain_message.h"
 #include "tools/gridctl/output.h"

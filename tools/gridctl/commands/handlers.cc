@@ -11,7 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/admin/report/handler_table.h"
-#include "grid/admin/settings/one_of.h"
+#include "grid/admin/settings/flag_values.h"
 #include "grid/node/reports/member_report.h"
 #include "tools/gridctl/cluster_report.h"
 #include "tools/gridctl/command.h"

@@ -11,7 +11,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "grid/admin/settings/command_line.h"
-#include "grid/admin/settings/duration_option.h"
+#include "grid/admin/settings/flag_values.h"
 #include "grid/base/clock.h"
 #include "grid/base/escape.h"
 #include "grid/base/host_url.h"

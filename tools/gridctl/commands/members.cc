@@ -8,7 +8,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "grid/admin/report/cluster_format.h"
+#include "grid/admin/report/listings.h"
 #include "grid/admin/settings/suggestion.h"
 #include "grid/base/text_cursor.h"
 #include "grid/membership/gossip_membership.h"

@@ -4,7 +4,7 @@
 #include <memory>
 #include <string>
 
-#include "grid/admin/report/entry_output.h"
+#include "grid/admin/report/listings.h"
 #include "grid/admin/settings/command_line.h"
 #include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"

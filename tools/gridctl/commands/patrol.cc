@@ -22,7 +22,7 @@
 #include "grid/actor/internal/supervise/patrol_plan.h"
 #include "grid/admin/settings/command_line.h"
 #include "grid/admin/settings/yaml_scan.h"
-#include "grid/base/read_file.h"
+#include "grid/base/text_file.h"
 #include "grid/directory/watch_view.h"
 #include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"

@@ -14,7 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/member_drain.h"
 #include "grid/admin/settings/command_line.h"
-#include "grid/admin/settings/duration_option.h"
+#include "grid/admin/settings/flag_values.h"
 #include "grid/node/options/manager_options.h"
 #include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"

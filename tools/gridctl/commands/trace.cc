@@ -6,8 +6,8 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "grid/admin/report/listings.h"
 #include "grid/admin/report/span_output.h"
-#include "grid/admin/report/traced_calls.h"
 #include "grid/admin/settings/command_line.h"
 #include "grid/node/reports/call_trace.h"
 #include "tools/gridctl/cluster_report.h"

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "grid/admin/settings/node_flags.h"
-#include "grid/base/read_file.h"
+#include "grid/base/text_file.h"
 #include "serialization/train_dictionary.h"
 #include "serialization/zstd_codec.h"
 #include "tools/gridctl/command.h"

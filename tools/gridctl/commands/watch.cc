@@ -8,7 +8,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "grid/admin/report/entry_output.h"
+#include "grid/admin/report/listings.h"
 #include "tools/gridctl/cluster_client.h"
 #include "tools/gridctl/command.h"
 #include "tools/gridctl/output.h"

@@ -4,7 +4,7 @@
 #include <mutex>
 
 #include "grid/base/light_mutex.h"
-#include "grid/base/thread_number.h"
+#include "grid/base/totals.h"
 #include "grid/runtime/link/stats_sum.h"
 
 namespace grid::internal {

@@ -3,7 +3,7 @@
 #include <cstring>
 #include <utility>
 
-#include "grid/base/thread_number.h"
+#include "grid/base/totals.h"
 
 namespace grid::internal {
 

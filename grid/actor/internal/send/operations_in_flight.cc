@@ -11,7 +11,7 @@
 #include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/send/message_operation.h"
 #include "grid/base/if_alive.h"
-#include "grid/base/thread_number.h"
+#include "grid/base/totals.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {

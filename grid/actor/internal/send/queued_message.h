@@ -13,7 +13,7 @@
 #include "grid/actor/internal/send/delivery_order.h"
 #include "grid/base/clock.h"
 #include "grid/directory/call_policy.h"
-#include "grid/loop/retry_progress.h"
+#include "grid/loop/retries.h"
 #include "handlers/priority.h"
 
 namespace grid::internal {

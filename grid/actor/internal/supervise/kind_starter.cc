@@ -20,7 +20,7 @@
 #include "grid/loop/io_gate.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
-#include "grid/loop/retry_progress.h"
+#include "grid/loop/retries.h"
 #include "grid/manager.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"

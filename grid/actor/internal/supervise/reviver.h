@@ -39,7 +39,6 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/manager.h"
 #include "handlers/internal/reserved_ids.h"
-#include "handlers/internal/reserved_subroutes.h"
 #include "handlers/single_handler.h"
 
 namespace grid::internal {

@@ -44,7 +44,7 @@
 #include "grid/directory/internal/client/retry_loop.h"
 #include "grid/directory/internal/directory_backend.h"
 #include "grid/loop/io_gate.h"
-#include "grid/loop/retry_timer.h"
+#include "grid/loop/retries.h"
 
 namespace grid::internal {
 

@@ -11,7 +11,7 @@
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
 #include "grid/base/creation_order.h"
-#include "grid/loop/retry_timer.h"
+#include "grid/loop/retries.h"
 
 namespace grid::internal {
 

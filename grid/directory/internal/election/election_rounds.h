@@ -21,7 +21,7 @@
 #include "grid/base/log.h"
 #include "grid/base/log_limit.h"
 #include "grid/directory/internal/election/election.h"
-#include "grid/directory/internal/election/member_links.h"
+#include "grid/directory/internal/peer_access.h"
 #include "grid/directory/internal/server/directory_server.h"
 #include "grid/directory/internal/server/registry_host.h"
 #include "grid/loop/io_gate.h"

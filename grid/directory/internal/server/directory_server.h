@@ -21,7 +21,7 @@
 #include "grid/base/log.h"
 #include "grid/directory/internal/directory_backend.h"
 #include "grid/directory/internal/election/election.h"
-#include "grid/directory/internal/election/member_links.h"
+#include "grid/directory/internal/peer_access.h"
 #include "grid/directory/internal/server/registry.h"
 #include "handlers/registrar.h"
 

@@ -1,5 +1,5 @@
 // The time during an actor's turn.
-#include "grid/actor/internal/host/turn_clock.h"
+#include "grid/actor/internal/host/actor_cell.h"
 
 #include <gtest/gtest.h>
 

@@ -13,7 +13,6 @@
 #include "grid/actor/internal/topics/audience.h"
 #include "grid/actor/internal/topics/local_stream.h"
 #include "grid/actor/internal/topics/publications.h"
-#include "grid/actor/internal/topics/subscriber_presence.h"
 #include "grid/actor/internal/topics/subscriber_queue.h"
 #include "grid/actor/internal/topics/topic_stream.h"
 #include "grid/actor/internal/topics/topic_subscriber.h"

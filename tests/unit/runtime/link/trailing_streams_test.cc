@@ -1,4 +1,4 @@
-#include "grid/runtime/link/trailing_streams.h"
+#include "grid/runtime/link/lagging_replicas.h"
 
 #include <gmock/gmock.h>
 

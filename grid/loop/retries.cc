@@ -1,4 +1,4 @@
-#include "grid/loop/retry_progress.h"
+#include "grid/loop/retries.h"
 
 #include <string>
 

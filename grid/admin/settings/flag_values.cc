@@ -1,4 +1,4 @@
-#include "grid/admin/settings/duration_option.h"
+#include "grid/admin/settings/flag_values.h"
 
 #include <CLI/CLI.hpp>
 
