@@ -217,7 +217,12 @@ std::string WithoutUserInfo(std::string_view text) {
   // Take the last @, because a password that was not percent-encoded may contain any character.
   const size_t at = text.rfind('@');
   const bool is_path = text.find('/') < text.find(':') || text.find("unix:/") < text.find('@');
-  if (at == std::string_view::npos || text.find(':') > at || is_path) return std::string(text);
+  // Look for a URL also behind a path, because an attribute or a list may have one there.
+  const size_t scheme_end = text.rfind("://", at);
+  const bool has_url =
+      scheme_end != std::string_view::npos && !text.substr(0, scheme_end).ends_with("unix");
+  if (at == std::string_view::npos || text.find(':') > at || (is_path && !has_url))
+    return std::string(text);
   const size_t slashes = text.find("://");
   return absl::StrCat(internal::Piece(text.substr(0, slashes < at ? slashes + 3 : 0)), "(hidden)",
                       internal::Piece(text.substr(at)));

@@ -256,6 +256,8 @@ TEST_F(SecureDefaultsTest, NoMessageQuotesThePasswordOfAUrl) {
     }
   }
   EXPECT_EQ(WithoutUserInfo("consul://a:1/s?token=hunter2"), "consul://a:1/s?(hidden)");
+  EXPECT_EQ(WithoutUserInfo("a/b=db:sql://ann:hunter2@c/d"), "a/b=db:sql://(hidden)@c/d");
+  EXPECT_EQ(WithoutUserInfo("unix:/a, http://ann:hunter2@b"), "unix:/a, http://(hidden)@b");
   EXPECT_THAT(Manager({.client = true}).AddPeer("http://ann:hunter2@a").ToString(),
               Not(HasSubstr("hunter2")));
   for (const char* kept : {"unix:///run/a@1.sock", "hosted:unix:/a@1", "/etc/a:b@c", "gridctl@a:1",
