@@ -408,7 +408,7 @@ void AccessPolicy::AddSubject(std::string_view subject, const Rule& rule, Warnin
     if (name.has_value()) {
       AddName(*name, rule, warnings);
     } else if (!loose.fault().empty()) {
-      warnings.push_back(NeverMatches(loose.fault()));
+      warnings.push_back("this rule may deny no caller, or too many: " + loose.fault());
     }
     denied_subjects_[loose.RequiredValue()].emplace_back(loose, rule);
     return;

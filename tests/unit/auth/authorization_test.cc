@@ -209,9 +209,8 @@ TEST(AuthorizationTest, AnAlternativeNameMatchesOnlyOneOfItsType) {
 }
 
 TEST(AuthorizationTest, ARuleThatIsValidButCanNeverMatchIsAWarning) {
-  for (const char* rule :
-       {"deny CM=ann *", "deny CN= *", "deny CN=ann, *", "deny CN='ann *", "allow * * bank,shop",
-        "deny * * shop#", "deny * call 65536", "deny member discover", "allow jwt:* *"}) {
+  for (const char* rule : {"allow * * bank,shop", "deny * * shop#", "deny * call 65536",
+                           "deny member discover", "allow jwt:* *"}) {
     EXPECT_THAT(WarningOf(rule), StartsWith("rules:1: this rule can never match: ")) << rule;
   }
   EXPECT_THAT(WarningOf("deny CN=ann *", {.certificates = false}), HasSubstr("without mutual TLS"));
@@ -220,6 +219,14 @@ TEST(AuthorizationTest, ARuleThatIsValidButCanNeverMatchIsAWarning) {
                            "allow CN=*.shop.test *", "allow CN=O'Neil *", "deny member *"}) {
     EXPECT_EQ(WarningOf(rule), "");
   }
+}
+
+TEST(AuthorizationTest, AMalformedDeniedSubjectIsAWarning) {
+  for (const char* rule :
+       {"deny CM=ann *", "deny CN= *", "deny CN=ann, *", "deny CN='ann *", "deny O=Shop,ann *"}) {
+    EXPECT_THAT(WarningOf(rule), HasSubstr("may deny no caller, or too many")) << rule;
+  }
+  EXPECT_FALSE(Allows("allow * *\ndeny O=Shop,ann *", Certified("CN=bob,O=Shop"), To(kSend)));
 }
 
 TEST(AuthorizationTest, ASubrouteThatEndsInASeparatorIsAWarning) {
