@@ -171,6 +171,21 @@ TEST_F(ReceiversTest, QuietPublisherStillExpectsANameWhoseLaterHolderMovesOrFail
   EXPECT_EQ(Report(room).failed.size(), 2u);
 }
 
+TEST_F(ReceiversTest, QuietPublisherKeepsMessagesForANameWhoseLaterHolderHasLostItsLease) {
+  Start("room/moves/1", Counts());
+  const Publisher room = client().Topic("room");
+  Publish(room);
+  Retire("room/moves/1");
+  Start("room/moves/1", Counts(), kOtherHost);
+  // Restart the member at once, so that it is up when the name goes.
+  fleet_.simulation.Crash(kOtherHost);
+  fleet_.simulation.Start(kOtherHost);
+  fleet_.simulation.RunFor(seconds(25));
+  Publish(room);
+  Start("room/moves/1", Counts(), kOtherHost);
+  EXPECT_EQ(handled_, 2);
+}
+
 TEST_F(ReceiversTest, SharedNameHasOneReceiverUnlessItsHoldersHaveRunTogether) {
   const auto start = [&](const char* name) {
     return Start(name, Lingers(), kHost, "gold", Holding::kShared).target().epoch;

@@ -16,17 +16,15 @@
 namespace grid::internal {
 
 struct Departure {
-  // Whether `known` has left on purpose. Otherwise only its member can say so.
-  bool IsDeliberate(const Candidate& known) const {
-    return deliberate || (orderly && epoch > known.target.epoch);
-  }
+  // Whether a holder after `known` has probably left on purpose.
+  bool Excuses(const Candidate& known) const { return orderly && epoch > known.target.epoch; }
 
   uint64_t epoch = 0;  // of the latest holder of the name that has gone
   TimePoint at = TimePoint::max();
   // It was marked kUnsubscribed, or runs on without the selector's attributes.
   bool deliberate = false;
   // It was released without a mark, while its member was up. That is the deliberate end of a holder that
-  // has had no publication.
+  // has had no publication, or the end of a lease whose member was cut off or has restarted.
   bool orderly = false;
 };
 

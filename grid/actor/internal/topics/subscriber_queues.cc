@@ -410,7 +410,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   const bool may_be_unstarted =
       subscriber.presence.inherits() && IsNoSuchTarget(why) && successor == nullptr;
   const bool left =
-      replaced || DepartureOf(subscriber).IsDeliberate(*subscriber.target) ||
+      replaced || DepartureOf(subscriber).deliberate ||
       (!may_be_unstarted && HasUnsubscribed(*subscriber.target, why, successor.get()));
   if (left) subscriber.presence.OnUnsubscribed();
   // Choose again which worker keeps its group's jobs, because another may still be expected.

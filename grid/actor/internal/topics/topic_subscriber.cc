@@ -51,8 +51,9 @@ Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy) co
 
 Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy,
                                      const Departure& departure) const {
-  if (departure.IsDeliberate(*target)) return Standing::kLeft;
-  if (target->drained || presence.unsubscribed()) return Standing::kExcused;
+  if (departure.deliberate) return Standing::kLeft;
+  if (target->drained || presence.unsubscribed() || departure.Excuses(*target))
+    return Standing::kExcused;
   if (!presence.ended() && !presence.disrupted() && !presence.stalled() && by_name == nullptr)
     return Standing::kPresent;
   if (target->single_use && departure.at <= now) return Standing::kExcused;

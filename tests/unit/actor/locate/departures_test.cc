@@ -17,7 +17,7 @@ TEST(Departures, KeepTheRecordOfAMarkerOnlyWhileAPublisherHoldsItsActor) {
     departures.OnMarkerRemoved(name(number), {.epoch = 7, .deliberate = true});
   }
   EXPECT_LE(departures.size(), 5u);
-  EXPECT_TRUE(held.departure->IsDeliberate(held));
+  EXPECT_TRUE(held.departure->deliberate);
 }
 
 }  // namespace grid::internal::departures_test
