@@ -18,6 +18,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/topics/producer_queue.h"
 #include "grid/base/invariant.h"
 #include "grid/loop/io_strand.h"
@@ -444,6 +445,12 @@ BatchSink SinkTo(std::shared_ptr<PublisherCore> to) {
       return (*last)->status();
     };
     if (!again) last->reset();
+    // Leave out the subscribers that were reported as gone, or the batch would never succeed.
+    if (last->has_value()) {
+      std::erase_if((*last)->failed, [](const PublishReport::Failure& one) {
+        return absl::IsNotFound(one.status) && FateOf(one.status) == TargetFate::kEnded;
+      });
+    }
     const auto slot = completion.cancellation_slot();
     StartPublishBatch(to, std::move(batch), *last, std::move(on_absent),
                       PublishCompletion(asio::bind_cancellation_slot(

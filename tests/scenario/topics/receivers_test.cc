@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/host/actor_host.h"
 #include "grid/actor/internal/system/system_core.h"
+#include "grid/actor/producer.h"
 #include "grid/sleep.h"
 #include "tests/scenario/topics/fleet.h"
 
@@ -104,6 +105,33 @@ TEST_F(ReceiversTest, FailingHandlerDelaysNoOtherSubscriber) {
   EXPECT_EQ(failed, 2'000);
   EXPECT_THAT(std::string(fleet_.lines.back().status.message()),
               ::testing::AllOf(HasSubstr("error 1999"), HasSubstr("room/broken/1")));
+}
+
+TEST_F(ReceiversTest, ProducerRetriesNoBatchForASubscriberThatHasGone) {
+  static constexpr MessageType<std::vector<int>> kItems{"items"};
+  const ActorHandle broken =
+      Start("room/broken/1",
+            Hears(kItems, [](const std::vector<int>&) { return absl::DataLossError("bad"); }));
+  Start("room/steady/1", Hears(kItems, [this](const std::vector<int>&) { ++handled_; }));
+  std::vector<absl::StatusCode> failures;
+  const auto retry = [&](const BatchFailure& failure) {
+    failures.push_back(failure.status.code());
+    return ProducerDecision::RetryAfter(seconds(1));
+  };
+  testing::Cluster& cluster = fleet_.simulation.cluster();
+  const auto producer = Producer<int>::Make(client().Topic("room"), kItems,
+                                            {.io = &cluster.io(),
+                                             .max_batch = 1,
+                                             .on_failure = retry,
+                                             .clock = cluster.shared_clock()})
+                            .value();
+  for (const int item : {1, 2}) producer->Produce(item, [](const absl::Status&) {});
+  fleet_.simulation.RunFor(milliseconds(500));
+  broken.Stop(StopMode::kAfterCurrent, asio::detached);
+  fleet_.simulation.RunFor(seconds(5));
+  EXPECT_EQ(handled_, 2);
+  EXPECT_THAT(failures,
+              ::testing::ElementsAre(absl::StatusCode::kDataLoss, absl::StatusCode::kNotFound));
 }
 
 TEST_F(ReceiversTest, LargeErrorsStillReachTheirPublications) {

@@ -7,6 +7,7 @@
 #include <mutex>
 #include <set>
 
+#include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/topic_filter.h"
 #include "handlers/delivery.h"
 
@@ -121,7 +122,8 @@ void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage
       if (auto group = HandleOfGroup(*to, name)) {
         retries.emplace_back(failure.target, std::move(group));
       } else {
-        const absl::Status gone = absl::NotFoundError(failure.target.ToString() + " has gone");
+        const absl::Status gone = WithFate(
+            absl::NotFoundError(failure.target.ToString() + " has gone"), TargetFate::kEnded);
         AddToReport(report, failure.target, WithDelivery(gone, DeliveryOf(failure.status)), count);
       }
     }
