@@ -1,6 +1,7 @@
 """Ordinary programs with unusual buffers, tasks, base classes or declared types."""
 import asyncio
 import dataclasses
+import pickle
 import threading
 import time
 from collections.abc import AsyncIterator, Iterator
@@ -178,6 +179,16 @@ def test_the_executor_finishes_before_the_members_stop_at_exit() -> None:
             with grid.Client(sys.argv[1]) as client:
                 client.call(grid.Handler(1))""", free_address()) as program:
         assert program.result() == (0, "stored\n")
+
+
+def test_a_used_handler_can_be_pickled(member: grid.Node) -> None:
+    echo = grid.Handler[list[int], list[int]](1)
+    member.handle(echo)(lambda numbers: numbers)
+    copy = pickle.loads(pickle.dumps(echo))
+    with member, grid.Client(member.name) as client:
+        assert client.call(copy, [1]) == [1]
+        with pytest.raises(grid.InvalidArgument):
+            client.call(copy, ["1"])
 
 
 class Sum(TypedDict):

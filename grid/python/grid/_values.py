@@ -132,6 +132,10 @@ class Handler(Generic[Request, Response]):
     def __repr__(self) -> str:
         return f"grid.Handler({self.id}, {self.name!r})"
 
+    def __getstate__(self) -> dict[str, Any]:
+        """Leaves out the signature, because its checks can't be pickled."""
+        return {name: value for name, value in vars(self).copy().items() if name != "_signature"}
+
     @functools.cached_property
     def _signature(self) -> Signature:
         # Python sets __orig_class__ only after __init__.
