@@ -191,6 +191,19 @@ def test_a_used_handler_can_be_pickled(member: grid.Node) -> None:
             client.call(copy, ["1"])
 
 
+def test_a_task_factory_need_not_take_a_context(member: grid.Node) -> None:
+    @member.handle(grid.Handler(1))
+    async def metadata(_: None) -> object:
+        return grid.context().metadata
+
+    async def main() -> object:
+        asyncio.get_running_loop().set_task_factory(lambda loop, coroutine: asyncio.Task(coroutine, loop=loop))
+        async with member, grid.Client(member.name) as client:
+            return await client.aio.call(grid.Handler(1), metadata={"a": "1"})
+
+    assert asyncio.run(main()) == {"a": "1"}
+
+
 class Sum(TypedDict):
     left: "Sum | Product | int"
     operator: Literal["+"]

@@ -115,8 +115,7 @@ class Job:
                 return self._answer(result)
             if self._actor is not None:
                 _async_actor_jobs.add(weakref.ref(self, _async_actor_jobs.discard))
-            self._loop.call_soon_threadsafe(
-                lambda: _tasks.add(self._loop.create_task(self._await(result), context=self._variables)))
+            self._loop.call_soon_threadsafe(self._start_task, result)
         except BaseException as error:
             self._fail(error)
 
@@ -138,6 +137,13 @@ class Job:
         if not isinstance(result, dict) and hasattr(result, "__await__"):  # some dicts have every attribute
             return result, True
         return self._encode and self._encode(result), False
+
+    def _start_task(self, awaitable: Awaitable[Any]) -> None:
+        coroutine = self._await(awaitable)
+        try:
+            _tasks.add(self._loop.create_task(coroutine, context=self._variables))
+        except TypeError:  # the loop's task factory takes no context, so the task gets a copy
+            self._variables.copy().run(lambda: _tasks.add(self._loop.create_task(coroutine)))
 
     async def _await(self, awaitable: Awaitable[Any]) -> None:
         task: Any = asyncio.current_task()
