@@ -1,6 +1,7 @@
 """Ordinary programs with unusual buffers, tasks, base classes or declared types."""
 import asyncio
 import dataclasses
+import logging
 import pickle
 import threading
 import time
@@ -202,6 +203,16 @@ def test_a_task_factory_need_not_take_a_context(member: grid.Node) -> None:
             return await client.aio.call(grid.Handler(1), metadata={"a": "1"})
 
     assert asyncio.run(main()) == {"a": "1"}
+
+
+def test_a_log_filter_sees_the_context_of_a_failed_handler(member: grid.Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    seen = []
+    monkeypatch.setattr(logging.getLogger("grid"), "filters",
+                        [lambda record: record.exc_info and seen.append(grid.context().metadata)])
+    member.handle(grid.Handler(1))(lambda _: 1 / 0)
+    with member, grid.Client(member.name) as client, pytest.raises(grid.Internal):
+        client.call(grid.Handler(1), metadata={"request": "7"})
+    assert seen == [{"request": "7"}]
 
 
 class Sum(TypedDict):

@@ -117,7 +117,7 @@ class Job:
                 _async_actor_jobs.add(weakref.ref(self, _async_actor_jobs.discard))
             self._loop.call_soon_threadsafe(self._start_task, result)
         except BaseException as error:
-            self._fail(error)
+            self._variables.copy().run(self._fail, error)  # the log's filters may read the variables
 
     def reject(self, error: Error) -> None:
         fail(self._context, error, rejected=True)
