@@ -129,6 +129,25 @@ def test_threads_that_wait_for_actors_do_not_count_and_surplus_ones_end() -> Non
         assert program.result() == (0, "['int']\n")
 
 
+def test_no_job_fails_while_further_threads_can_start() -> None:
+    with script("""
+            import asyncio, grid._workers
+            grid._workers._MAX_RUNNING, grid._workers._DEADLOCK_SECONDS = 2, 0
+            node, everyone = grid.Node(local=sys.argv[1], directory="local"), asyncio.Barrier(20)
+            node.handle(grid.Handler(1))(lambda _: client.call(grid.Handler(2)))
+
+            @node.handle(grid.Handler(2))
+            async def meet(_):
+                await everyone.wait()
+
+            async def main():
+                await asyncio.gather(*(client.aio.call(grid.Handler(1)) for _ in range(20)))
+
+            with node, grid.Client(sys.argv[1]) as client:
+                asyncio.run(main())""", free_address()) as program:
+        assert program.result() == (0, "")
+
+
 def test_jobs_fail_if_all_threads_wait_and_no_further_one_can_start() -> None:
     with script(ASKING, free_address(), "8") as program:
         status, output = program.result()

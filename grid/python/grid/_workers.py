@@ -246,8 +246,9 @@ class Pool:
             return
         with self._lock:
             self._checked, running = now, len(self._threads - waiting)
-            self._grow(min(-self._idle, _MAX_RUNNING - running, _MAX_THREADS - len(self._threads)))
-            if self._threads - waiting or now < self._progress + 2 * _DEADLOCK_SECONDS:
+            before = len(self._threads)
+            self._grow(min(-self._idle, _MAX_RUNNING - running, _MAX_THREADS - before))
+            if running or len(self._threads) > before or now < self._progress + 2 * _DEADLOCK_SECONDS:
                 return
             with contextlib.suppress(queue.Empty):
                 while self._idle < 0:
