@@ -3,6 +3,7 @@ import asyncio
 import dataclasses
 import logging
 import pickle
+import sys
 import threading
 import time
 from collections.abc import AsyncIterator, Iterator
@@ -13,7 +14,7 @@ import pytest
 
 import grid
 from grid._values import Form
-from programs import LIMIT, free_address, script, until
+from programs import LIMIT, Program, free_address, script, until
 
 
 def test_a_task_that_a_handler_leaves_has_no_deadline(member: grid.Node) -> None:
@@ -213,6 +214,21 @@ def test_a_log_filter_sees_the_context_of_a_failed_handler(member: grid.Node, mo
     with member, grid.Client(member.name) as client, pytest.raises(grid.Internal):
         client.call(grid.Handler(1), metadata={"request": "7"})
     assert seen == [{"request": "7"}]
+
+
+def test_a_thread_may_import_the_package_after_the_main_thread_has_ended() -> None:
+    with Program(sys.executable, "-c", """if True:
+            import sys, threading
+
+            def report():
+                threading.main_thread().join()
+                import grid
+                with grid.Node(local=sys.argv[1], directory="local") as node, grid.Client(node.name) as client:
+                    node.handle(grid.Handler(1))(lambda number: number)
+                    print(client.call(grid.Handler(1), 7))
+
+            threading.Thread(target=report).start()""", free_address()) as program:
+        assert program.result() == (0, "7\n") or sys.version_info[:2] == (3, 12)  # which starts no thread then
 
 
 class Sum(TypedDict):

@@ -69,7 +69,8 @@ def _await_executor() -> None:
 
 
 # Wait when Python does for its own executors, because that work may need the members and the program's files.
-getattr(threading, "_register_atexit")(_await_executor)
+with contextlib.suppress(RuntimeError):  # that time has passed
+    getattr(threading, "_register_atexit")(_await_executor)
 
 
 @atexit.register

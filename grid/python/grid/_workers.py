@@ -274,7 +274,13 @@ class Pool:
                 self._idle += 1
 
 
-class _Executor(concurrent.futures.ThreadPoolExecutor):
+try:
+    from concurrent.futures import ThreadPoolExecutor
+except RuntimeError:  # the main thread has ended, and no loop can have an executor any more
+    ThreadPoolExecutor = object  # type: ignore[assignment, misc]
+
+
+class _Executor(ThreadPoolExecutor):
     """Serves asyncio.to_thread and name lookups. Python closes its own executors before members stop at exit."""
 
     def __init__(self) -> None:
@@ -297,7 +303,8 @@ class Workers:
         self._receivers: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
         self._numbers = itertools.count()
         self.loop = asyncio.new_event_loop()
-        self.loop.set_default_executor(_Executor())
+        if issubclass(_Executor, concurrent.futures.Executor):
+            self.loop.set_default_executor(_Executor())
         # Four threads start now, because stop hooks need them at exit, when Python may refuse new threads.
         self._pool = Pool()
         for name, target in ("events", self._dispatch), ("loop", self.loop.run_forever):
