@@ -231,6 +231,27 @@ def test_a_thread_may_import_the_package_after_the_main_thread_has_ended() -> No
         assert program.result() == (0, "7\n") or sys.version_info[:2] == (3, 12)  # which starts no thread then
 
 
+def test_a_late_handler_still_reads_its_subscription(member: grid.Node) -> None:
+    heard, subscribed = [], threading.Event()
+
+    @member.handle(grid.Handler(1))
+    def record(_: None) -> None:
+        with member.subscribe("news/all") as messages:
+            subscribed.set()
+            time.sleep(1.1)
+            try:
+                heard.append(next(messages).value)
+            except grid.Error as error:
+                heard.append(error)
+
+    with member, grid.Client(member.name) as client:
+        with pytest.raises(grid.DeadlineExceeded):
+            client.call(grid.Handler(1), timeout=1)
+        assert subscribed.wait(LIMIT)
+        member.publish("news/all", "line", 7)
+        assert until(lambda: heard) == [7]
+
+
 class Sum(TypedDict):
     left: "Sum | Product | int"
     operator: Literal["+"]

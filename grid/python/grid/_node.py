@@ -251,7 +251,8 @@ class Node(Endpoint):
         body = ANY.encode({"path": topic, "confirm": True, "lossless": not lossy})
         native = yield from when_connected((_native.open_stream, member, _SUBSCRIBE, body, False, math.inf, None))
         yield Until(time.monotonic() + _CONFIRMATION_SECONDS, (_native.await_messages, native))
-        return Opened(native, functools.partial(_message_of, forms), None, self, _take_publications)
+        return Opened(native, functools.partial(_message_of, forms), None, self, _take_publications,
+                      inherits_deadline=False)
 
 
 class AsyncNode:

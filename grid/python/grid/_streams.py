@@ -23,6 +23,7 @@ class Opened(NamedTuple):
     outgoing: Form | None  # None: this end can't write
     owner: object = None  # a stream keeps its client alive
     take: Callable[[Handle], list[Any]] = _native.take_messages
+    inherits_deadline: bool = True  # for the reads and writes of a handler
 
 
 def _within_handler(step: tuple[Any, ...], limited: bool) -> Operation[Any]:
@@ -60,7 +61,7 @@ class BaseStream(Generic[Item]):
             finally:
                 self._opening = False
             self._decode: Callable[[Any], Item] = opened.decode
-            self._opened = opened
+            self._opened, self._limited = opened, self._limited and opened.inherits_deadline
             if self._cancelled or self._send_closed:
                 _native.end_stream(opened.native, self._cancelled)
         return self._opened
