@@ -252,6 +252,11 @@ def test_a_late_handler_still_reads_its_subscription(member: grid.Node) -> None:
         assert until(lambda: heard) == [7]
 
 
+def test_a_call_needs_no_poll(member: grid.Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr("select.poll")  # as eventlet does
+    assert member.names("a") == {}
+
+
 class Sum(TypedDict):
     left: "Sum | Product | int"
     operator: Literal["+"]
