@@ -163,6 +163,7 @@ ClusterDiscovery::ClusterDiscovery(Manager& manager, boost::asio::io_context& io
       self_(manager.local()),
       client_(options.client),
       elects_(choice.kind == DirectoryChoice::Kind::kHosted),
+      uses_etcd_(choice.kind == DirectoryChoice::Kind::kEtcd),
       fixed_leader_(choice.host),
       allow_join_(options.allow_join),
       scheme_(DefaultScheme(options)),
@@ -510,7 +511,7 @@ ClusterLists ClusterDiscovery::Derive() const {
     lists.configured.insert(configured_.voters.begin(), configured_.voters.end());
     // Members without a list find each other in etcd, which is discovery too.
     const bool discovers = !sources_.empty() || !configured_.sources.empty() ||
-                           (!elects_ && named.size() == 1 && allow_join_.empty());
+                           (uses_etcd_ && named.size() == 1 && allow_join_.empty());
     lists.listed = discovers ? std::vector<std::string>() : named;
   }
   std::set<std::string> found = AddDiscovered(lists);

@@ -112,7 +112,8 @@ class ClusterDiscovery final : public std::enable_shared_from_this<ClusterDiscov
   boost::asio::io_context& io_;
   const std::string self_;
   const bool client_;
-  const bool elects_;               // the directory is hosted
+  const bool elects_;  // the directory is hosted
+  const bool uses_etcd_;
   const std::string fixed_leader_;  // of "hosted:URL"
   const std::vector<std::string> allow_join_;
   const std::string scheme_;

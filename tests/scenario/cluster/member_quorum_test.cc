@@ -169,6 +169,11 @@ TEST(MemberQuorumTest, FilterDoesNotShrinkTheMajorityToTheSurvivors) {
   EXPECT_EQ(replicas.Needs(0, disks), 0u);
 }
 
+TEST(MemberQuorumTest, NodeWithALocalDirectoryIsItsOwnMajority) {
+  Replicas replicas({.nodes = 1, .node = {.directory = "local"}});
+  EXPECT_EQ(replicas.Needs(0), 1u);
+}
+
 TEST(MemberQuorumTest, ClientLearnsTheListFromAMember) {
   Replicas replicas({.nodes = 4, .members = {0, 1, 2}, .clients = {3}});
   replicas.Stop(2);
