@@ -46,7 +46,8 @@ struct Member {
   static constexpr char kDraining[] = "draining";  // "true": leaving
   // Inside Node::Stop: "true" while it finishes its work, and "done" while it waits for others.
   static constexpr char kStopping[] = "grid-stopping";
-  static constexpr char kZone[] = "zone";  // members of one zone are near each other
+  static constexpr char kJoined[] = "grid-joined";  // "true": it has NodeOptions::join
+  static constexpr char kZone[] = "zone";           // members of one zone are near each other
 
   std::string name = {};  // in the mesh: its URL
   // Made of the member's start time and random bits, so it is greater after a restart. 0 if the

@@ -221,6 +221,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
   const ManagerOptions& common = options_.manager;
   Attributes attributes = kinds_->kinds().MemberAttributes();
   if (!options_.zone.empty()) attributes[Member::kZone] = options_.zone;
+  if (!options_.join.empty()) attributes[Member::kJoined] = "true";
   if (!options_.client)
     attributes[kSettingsAttribute] = SettingsText(ComparedSettingsOf(options_, manager));
   auto members = ClusterMembership::Make(manager, *directory_,

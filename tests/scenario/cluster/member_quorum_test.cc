@@ -153,6 +153,19 @@ TEST(MemberQuorumTest, JoinedMemberCountsUntilItLeavesOrIsReplaced) {
   EXPECT_EQ(replicas.Needs(0), 1u);
 }
 
+TEST(MemberQuorumTest, RemovedMemberDoesNotCountOnNodesThatNeverListedIt) {
+  Replicas replicas({.nodes = 5, .members = {0, 1, 2}, .clients = {4}});
+  for (const int node : {0, 1, 3, 4}) replicas.SetMembers(node, {0, 1, 3});
+  replicas.Start(3);
+  replicas.Start(4);
+  replicas.RunFor(seconds(30));
+  replicas.Crash(2);
+  replicas.Settle();
+  replicas.Stop(1);
+  replicas.Settle();
+  for (const int node : {0, 3, 4}) EXPECT_EQ(replicas.Needs(node), 2u) << node;
+}
+
 TEST(MemberQuorumTest, FilterDoesNotShrinkTheMajorityToTheSurvivors) {
   Replicas replicas({.nodes = 5, .adjust = [](int node, NodeOptions& options) {
                        options.zone = node < 3 ? "disks" : "web";
