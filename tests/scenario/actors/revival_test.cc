@@ -15,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/kind_factory.h"
 #include "grid/sleep.h"
+#include "grid/testing/probe.h"
 #include "grid/testing/simulation.h"
 #include "tests/heap_bytes.h"
 #include "tests/sanitized.h"
@@ -361,6 +362,27 @@ TEST(RevivalTest, SimulationRunsSingletonsOnlyWithSupervise) {
     simulation.Heal();
     EXPECT_EQ(simulation.RunUntil(runs, seconds(40)), supervise);
   }
+}
+
+TEST(RevivalTest, CallAvoidsAFrozenHolderWhoseLeaseEndsBeforeItIsSuspected) {
+  TwinRecords records;
+  testing::Simulation fleet({.nodes = 3, .node = {.lease = seconds(3)}, .kinds = [&] {
+                               return TwinKinds(records, Activation::OnCall());
+                             }});
+  fleet.RunFor(seconds(10));
+  const auto wake = [&](int twin) {
+    testing::Probe<absl::StatusOr<Answer<NoPayload>>> answer;
+    fleet.actors(0).To(absl::StrCat("fleet/twin/", twin)).Call(kWake, 0, answer.Handler());
+    EXPECT_TRUE(fleet.RunUntil([&] { return answer.done(); }, seconds(60)));
+    return answer.value().status();
+  };
+  for (int twin = 0; twin < 9; ++twin) ASSERT_EQ(wake(twin), absl::OkStatus());
+  fleet.SetSuspended(2, true);
+  const auto has_lost_its_lease = [&] {
+    return fleet.members(0).View()->Find(fleet.cluster().name(2))->state == MemberState::kJoining;
+  };
+  ASSERT_TRUE(fleet.RunUntil(has_lost_its_lease, seconds(10)));
+  for (int twin = 0; twin < 9; ++twin) EXPECT_EQ(wake(twin), absl::OkStatus()) << twin;
 }
 
 }  // namespace

@@ -48,7 +48,8 @@ class LetterBox;
 struct Departure;
 
 // What the membership says about the member of a target. kLeft: down after an orderly stop.
-enum class MemberHealth : uint8_t { kUp, kSuspect, kDown, kLeft };
+// kUnregistered: it has lost its lease, and with it its names, but gossip does not suspect it.
+enum class MemberHealth : uint8_t { kUp, kUnregistered, kSuspect, kDown, kLeft };
 
 struct Candidate : Destination {
   // `self`: our own member.

@@ -186,6 +186,7 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
   std::deque<LocationPtr> unasked_ ABSL_GUARDED_BY(mutex_);  // names
   size_t batches_ ABSL_GUARDED_BY(mutex_) = 0;               // in flight
   std::map<std::string, std::shared_ptr<std::atomic<MemberHealth>>> health_ ABSL_GUARDED_BY(mutex_);
+  std::set<std::string> registered_once_ ABSL_GUARDED_BY(mutex_);  // of the members in the view
   std::function<void()> sweep_patterns_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> disconnected_ ABSL_GUARDED_BY(mutex_);
 };

@@ -81,7 +81,7 @@ bool TopicSubscriber::HasFailedHost() const {
            HostHealth(*by_name, target->target.name) != MemberHealth::kUp;
   }
   const auto& health = member->health;
-  return health != nullptr && health->load(std::memory_order_relaxed) != MemberHealth::kUp;
+  return health != nullptr && health->load(std::memory_order_relaxed) >= MemberHealth::kSuspect;
 }
 
 bool TopicSubscriber::HasStoppedHost() const {
