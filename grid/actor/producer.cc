@@ -20,6 +20,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/topics/producer_queue.h"
+#include "grid/actor/internal/topics/publisher_core.h"
 #include "grid/base/invariant.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
@@ -445,10 +446,11 @@ BatchSink SinkTo(std::shared_ptr<PublisherCore> to) {
       return (*last)->status();
     };
     if (!again) last->reset();
-    // Leave out the subscribers that were reported as gone, or the batch would never succeed.
+    // Leave out the subscribers that have gone for good, or the batch would never succeed.
     if (last->has_value()) {
-      std::erase_if((*last)->failed, [](const PublishReport::Failure& one) {
-        return absl::IsNotFound(one.status) && FateOf(one.status) == TargetFate::kEnded;
+      std::erase_if((*last)->failed, [&](const PublishReport::Failure& one) {
+        return absl::IsNotFound(one.status) && FateOf(one.status) == TargetFate::kEnded &&
+               !to->ExpectsReturnOf(one.target);
       });
     }
     const auto slot = completion.cancellation_slot();

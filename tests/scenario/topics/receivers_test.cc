@@ -134,6 +134,29 @@ TEST_F(ReceiversTest, ProducerRetriesNoBatchForASubscriberThatHasGone) {
               ::testing::ElementsAre(absl::StatusCode::kDataLoss, absl::StatusCode::kNotFound));
 }
 
+TEST_F(ReceiversTest, ProducerRetriesABatchForASubscriberThatIsAway) {
+  static constexpr MessageType<std::vector<int>> kItems{"items"};
+  const auto counts = Hears(kItems, [this](const std::vector<int>&) { ++handled_; });
+  Start("room/moves/1", counts);
+  const auto retry = [](const BatchFailure&) { return ProducerDecision::RetryAfter(seconds(1)); };
+  testing::Cluster& cluster = fleet_.simulation.cluster();
+  const auto producer =
+      Producer<int>::Make(
+          client().Topic("room"), kItems,
+          {.io = &cluster.io(), .on_failure = retry, .clock = cluster.shared_clock()})
+          .value();
+  producer->Produce(1, [](const absl::Status&) {});
+  fleet_.simulation.RunFor(seconds(2));
+  producer->Produce(2, [](const absl::Status&) {});
+  fleet_.simulation.RunFor(milliseconds(1));
+  fleet_.simulation.Crash(kHost);
+  fleet_.simulation.Start(kHost);
+  fleet_.simulation.RunFor(seconds(30));
+  Start("room/moves/1", counts);
+  fleet_.simulation.RunFor(seconds(2));
+  EXPECT_EQ(handled_, 2);
+}
+
 TEST_F(ReceiversTest, LargeErrorsStillReachTheirPublications) {
   Start("room/broken/1", Hears(kLine, [](const std::string&) {
           return absl::DataLossError(std::string(200'000, 'x'));

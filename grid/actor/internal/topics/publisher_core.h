@@ -64,6 +64,8 @@ class PublisherCore final : public StoppingPublisher,
   void Publish(EncodedMessage&& message, PublishCompletion with_report, SendCompletion with_status,
                std::unique_ptr<AbsenceHandler> on_absent = nullptr);
   void Republish(EncodedMessage&& message, PublishReport report, PublishCompletion completion);
+  // Whether the name of `gone` is away, or has a later holder.
+  bool ExpectsReturnOf(const Target& gone);
   PublisherStats Stats() const;
   const std::shared_ptr<RecipientsCore>& to() const { return to_; }
 

@@ -147,6 +147,18 @@ std::shared_ptr<RecipientsCore> HandleByName(const RecipientsCore& to, const Nam
   return RecipientsCore::Make(to.context().shared_from_this(), actor.text(), policy, to.from());
 }
 
+bool PublisherCore::ExpectsReturnOf(const Target& gone) {
+  const Lock lock(mutex_);
+  bool expected = false;
+  for (const CandidatePtr& holder : to_->outbox().Holders(gone.name))
+    expected |= holder->target.epoch > gone.epoch && !holder->draining;
+  for (auto at = subscribers_.lower_bound({gone.name, gone.epoch});
+       at != subscribers_.end() && at->first.first == gone.name; ++at)
+    expected |= at->second->presence.expected() && IsAway(*at->second);
+  now_.reset();
+  return expected;
+}
+
 void PublisherCore::Republish(EncodedMessage&& message, PublishReport report,
                               PublishCompletion completion) {
   absl::Status refused = Check(message);
