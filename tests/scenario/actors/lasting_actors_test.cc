@@ -83,6 +83,7 @@ class LastingActorsTest : public ::testing::Test {
     options.members = {0, 1, 2};
     options.clients = {kClient};
     options.node.actor_limits.max_stop_hooks = 4;
+    options.node.lease = lease_;
     options.setup = [this](int node, Manager&) { starting_ = node; };
     options.kinds = [this, hosts] { return starting_ < hosts ? Kinds() : KindTable(); };
     simulation_.emplace(options);
@@ -144,6 +145,7 @@ class LastingActorsTest : public ::testing::Test {
       .path = *Path::Parse("t/sum"), .factory = Factory(), .activation = Activation::OnCall()};
   Duration save_time_ = milliseconds(200);
   bool disk_full_ = false;
+  milliseconds lease_ = NodeOptions().lease;
   int starting_ = 0, hooks_ = 0, most_hooks_ = 0;
   // By the actor's name.
   std::map<std::string, std::string> hook_calls_;
@@ -419,6 +421,27 @@ TEST_F(DeclaredSubscriptionTest, SubscriberOfACrashedMemberStartsElsewhere) {
   Publish(3).IgnoreError();  // it may complete while the message is still queued
   simulation_->RunFor(seconds(40));
   EXPECT_EQ(received(), (std::vector<int>{1, 2, 3}));
+}
+
+TEST_F(DeclaredSubscriptionTest, PublicationWaitsForAHostThatHasOnlyLostItsLease) {
+  lease_ = seconds(3);
+  Subscribe(3);
+  // Restart the members in turn, until the subscriber's host does not lead the directory.
+  int host = 0;
+  for (int node = 0; node < 9; ++node) {
+    ASSERT_EQ(Publish(1), absl::OkStatus());
+    for (host = 0; simulation_->actors(host).Residents().empty();) ++host;
+    if (simulation_->Leaders().at(0) != host) break;
+    simulation_->Stop(node % 3);
+    simulation_->Start(node % 3);
+    simulation_->RunFor(seconds(10));
+  }
+  simulation_->SetSuspended(host, true);
+  testing::Probe<absl::Status> probe;
+  publisher_->Send(kIncrease, 2, probe.Handler());
+  simulation_->RunFor(milliseconds(3'500));
+  simulation_->SetSuspended(host, false);
+  EXPECT_EQ(Await(probe), absl::OkStatus());
 }
 
 TEST_F(DeclaredSubscriptionTest, BoundedQueueWaitsForTheOnlyHost) {

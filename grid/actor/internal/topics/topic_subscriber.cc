@@ -72,13 +72,13 @@ absl::Status TopicSubscriber::Error(const absl::Status& why, Delivery delivery) 
 void TopicSubscriber::CheckHost(TimePoint now) {
   const MemberHealth host = HostHealth(*by_name, target->target.name);
   const TimePoint failed = host == MemberHealth::kLeft ? now + kTimeToSeeRelease : now;
-  host_failed = host == MemberHealth::kUp ? TimePoint::max() : std::min(host_failed, failed);
+  host_failed = host < MemberHealth::kSuspect ? TimePoint::max() : std::min(host_failed, failed);
 }
 
 bool TopicSubscriber::HasFailedHost() const {
   if (by_name != nullptr) {
     return host_failed <= by_name->context().clock().Now() &&
-           HostHealth(*by_name, target->target.name) != MemberHealth::kUp;
+           HostHealth(*by_name, target->target.name) >= MemberHealth::kSuspect;
   }
   const auto& health = member->health;
   return health != nullptr && health->load(std::memory_order_relaxed) >= MemberHealth::kSuspect;
