@@ -381,7 +381,7 @@ void NodeParts::HoldMarkers() {
   }
   for (const auto& [name, marker] : former) {
     if (!markers_.contains(name) && *marker.held)
-      MarkAndRelease(std::move(*marker.held), /*unsubscribed=*/true, [](const absl::Status&) {});
+      MarkAndRelease(std::move(*marker.held), /*unsubscribed=*/true);
   }
 }
 

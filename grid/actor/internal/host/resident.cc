@@ -31,13 +31,14 @@ Attributes WithTrustedCallers(Attributes attributes,
 }
 
 void MarkAndRelease(Registration registration, bool unsubscribed,
-                    std::function<void(const absl::Status&)> released) {
+                    std::function<void(Registration&)> release) {
   const auto marked = std::make_shared<Registration>(std::move(registration));
   Attributes attributes = marked->entry().attributes;
   attributes[kUnsubscribed] = unsubscribed ? "true" : "false";
-  marked->Update(
-      std::move(attributes), std::chrono::seconds(1),
-      [marked, released = std::move(released)](const absl::Status&) { marked->Release(released); });
+  marked->Update(std::move(attributes), std::chrono::seconds(1),
+                 [marked, release = std::move(release)](const absl::Status&) {
+                   if (release != nullptr) release(*marked);
+                 });
 }
 
 Resident::Resident(std::shared_ptr<ActorRuntime> runtime, Registration registration,
@@ -204,21 +205,24 @@ void Resident::End(const absl::Status& why, std::function<void()> done) {
     self->waiting_->Tell(why);
   };
   if (!registration) return released(absl::OkStatus());
-  const CallGate::Pass pass(runtime_->gate);
-  if (!pass) {
+  const auto release = [runtime = runtime_, released](Registration& held) {
+    const CallGate::Pass pass(runtime->gate);
+    if (pass) return held.Release(released);
     // The system is gone. A directory that is gone too completes the release on a background thread, which
     // could notify the waiters after the program has destroyed their io_context.
-    registration.Release([](const absl::Status&) {});
-    return released(absl::OkStatus());
-  }
+    held.Release([](const absl::Status&) {});
+    released(absl::OkStatus());
+  };
+  const CallGate::Pass pass(runtime_->gate);
+  if (!pass) return release(registration);
   // The directory may have stopped first, and a parent's hook that waits here has yet to save.
   if (runtime_->member_stops) {
     const std::chrono::milliseconds limit(runtime_->cuts_backlogs ? 100 : 1'000);
     runtime_->alarms->After(limit, IfAlive(waiting_.get(), &WaitingList::Tell, why));
   } else if (box != nullptr && NeedsMark(*box, registration.entry())) {
-    return MarkAndRelease(std::move(registration), box->has_unsubscribed(), std::move(released));
+    return MarkAndRelease(std::move(registration), box->has_unsubscribed(), release);
   }
-  registration.Release(std::move(released));
+  release(registration);
 }
 
 }  // namespace grid::internal

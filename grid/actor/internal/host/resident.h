@@ -34,9 +34,9 @@ Attributes WithTrustedCallers(Attributes attributes,
                               const std::vector<std::string>& trusted_callers);
 
 // Sets kUnsubscribed before the release, because a quiet publisher can't ask this member once that has
-// gone too.
+// gone too. Without `release`, the registration is dropped, which releases it too.
 void MarkAndRelease(Registration registration, bool unsubscribed,
-                    std::function<void(const absl::Status&)> released);
+                    std::function<void(Registration&)> release = nullptr);
 
 class Resident final : public std::enable_shared_from_this<Resident> {
  public:
