@@ -2,6 +2,7 @@
 import asyncio
 import collections
 import contextlib
+import socket
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -59,6 +60,15 @@ def test_each_server_of_a_list_has_its_own_ids(queries: list[object]) -> None:
         until(lambda: seen.add(tuple(client.call("read"))) or len(seen) > 1)  # type: ignore[func-returns-value]
         assert seen | {tuple(client.call("read")) for _ in range(300)} == {(first, "read"), (second, "read")}
     assert len(queries) < 60
+
+
+def test_a_handler_is_not_missing_while_another_server_is_first_dialed() -> None:
+    address = free_address()
+    with serving(address, "other"), socket.create_server(("127.0.0.1", 0)) as silent:
+        with grid.Client([address, f"127.0.0.1:{silent.getsockname()[1]}"]) as client:
+            client.call("other")
+            with pytest.raises((grid.Unavailable, grid.DeadlineExceeded)):
+                client.call("read", timeout=0.3)
 
 
 def test_an_attempt_is_not_sent_on_a_later_connection() -> None:

@@ -178,7 +178,7 @@ class Servers:
         name = handler.name if isinstance(handler, Handler) else handler
         to = _native.new_attempts(self._native, subroute, hash(name) % 65535 + 1 if streams else 0)
         failure: Error | None = None
-        missing = False
+        missing = dialing = False
         try:
             while (server := _native.next_attempt(to, missing))[0]:
                 try:
@@ -187,14 +187,16 @@ class Servers:
                     if not error.safe_to_retry:
                         raise
                     missing = isinstance(error, Unimplemented)
-                    failure = error if failure is None or isinstance(failure, Unavailable) else failure
+                    # Prefer the error of a first dial, so that the call is repeated: that server may have the handler.
+                    if failure is None or server[1] < 0 or isinstance(failure, Unavailable) and not dialing:
+                        failure, dialing = error, server[1] < 0
             raise failure or Unavailable("the client has no servers", "not-sent")
         finally:
             failure = None  # it would otherwise form a cycle with its traceback
 
     def _try(self, to: Handle, host: str, number: int, handler: object, name: str | int, subroute: str, end: float,
              send: Callable[[Handle, Signature], Operation[Result]]) -> Operation[Result]:
-        if not number:
+        if number <= 0:
             # This request can't leave. It raises the reason, and ends the pause before the next dial.
             yield _native.attempt_request, to, 1, None, end, None
         if (connection := self._connections.get(host)) is None or connection.number != number:

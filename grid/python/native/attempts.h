@@ -30,8 +30,8 @@ class Attempts : public std::enable_shared_from_this<Attempts> {
   Attempts& operator=(const Attempts&) = delete;
   ~Attempts() { Report(NotSent(absl::CancelledError())); }
 
-  // Returns the next server and the number of its connection, which is 0 if it has none. The name is empty
-  // after the last server. `missing`: the previous one lacks the handler.
+  // Returns the next server and the number of its connection, which is 0 if it has none, or -1 during the
+  // first dial. The name is empty after the last server. `missing`: the previous one lacks the handler.
   std::pair<std::string, int64_t> Next(bool missing) {
     Report(missing ? WithDelivery(absl::UnimplementedError(""), Delivery::kRejected)
                    : NotSent(absl::CancelledError()));
@@ -44,8 +44,9 @@ class Attempts : public std::enable_shared_from_this<Attempts> {
     running_ = true;
     overloaded_ = false;
     begun_ = Now();
-    connection_ = chosen_.peer->Remote()->connection;
-    return {chosen_.member().host, static_cast<int64_t>(connection_)};
+    const bool tried = chosen_.peer->CheckTried().ok();
+    connection_ = tried ? chosen_.peer->Remote()->connection : 0;
+    return {chosen_.member().host, tried ? static_cast<int64_t>(connection_) : -1};
   }
 
   // A `query` is a look-up: it has no subroute, and ends the attempt only if it fails.
