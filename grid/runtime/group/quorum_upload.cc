@@ -179,11 +179,11 @@ void QuorumUpload::EndWait(ReadyCompletion ready, bool in_event) {
 
 // --- Acting on the rules ---
 
-void QuorumUpload::Enter() {
-  const ManagerContext& shared = context();
-  rules_.Advance(shared.clock->Now(),
-                 shared.upload_backlog_bytes > shared.options.limits.max_buffered_bytes / 2);
+bool QuorumUpload::MemoryIsShort() const {
+  return context().upload_backlog_bytes > context().options.limits.max_buffered_bytes / 2;
 }
+
+void QuorumUpload::Enter() { rules_.Advance(context().clock->Now(), MemoryIsShort()); }
 
 void QuorumUpload::Leave(Lock lock, bool in_event) {
   // A completion may drop the handle.
@@ -214,9 +214,10 @@ void QuorumUpload::DropStragglers() {
   Stragglers& known = context().stragglers;
   for (size_t i = 0; i < targets_.size(); ++i) {
     const std::string& route = targets_[i].name;
-    if (!rules_.IsStraggler(i) && !(rules_.IsStalled(i) && known.CutsShort(route, this, now)))
-      continue;
-    if (rules_.waiting(i) >= UploadRules::kAllowance) known.Add(route, rules_.waiting(i), now);
+    // Cut a wait short only to free memory, because it can cost a healthy disk its copy.
+    const bool stalled = rules_.IsStalled(i) && MemoryIsShort();
+    if (!rules_.IsStraggler(i) && !(stalled && known.CutsShort(route, this, now))) continue;
+    if (rules_.waiting(i) >= UploadRules::kAllowance) known.Add(route, now);
     set_->CountDropped();
     Drop(i, absl::DeadlineExceededError(
                 "dropped as a straggler: it has held up the upload while a quorum was idle"));

@@ -87,6 +87,7 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
   void BeginWait(asio::cancellation_slot slot, const Blocking* blocking);
   void Interrupt(uint64_t wait, const absl::Status& why);
   void EndWait(ReadyCompletion ready, bool in_event);
+  bool MemoryIsShort() const;
   void DropStragglers();
   void CountBacklogs();
   void Append();

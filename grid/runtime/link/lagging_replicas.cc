@@ -95,20 +95,15 @@ void TrailingStreams::OnEnded(const std::string& route, uint64_t number, bool su
 
 namespace {
 
-// A probe ends within this time. A record expires if no upload becomes its probe for as long.
+// A record lasts until its probe has had time to end.
 constexpr std::chrono::seconds kLongestUploadProbe{3};
 
 }  // namespace
 
-void Stragglers::Add(const std::string& route, Duration waited, TimePoint now) {
-  constexpr Duration kLongestPause = std::chrono::seconds(30);
+void Stragglers::Add(const std::string& route, TimePoint now) {
   std::lock_guard lock(mutex_);
-  std::erase_if(records_, [&](const auto& entry) {
-    return entry.second.next_probe + kLongestUploadProbe <= now;
-  });
-  Record& record = records_.try_emplace(route, Record{now - waited, now}).first->second;
-  // Scale the pause with the outage, so that it adds little to the objects that the replica misses.
-  record = {record.hung_since, now + std::min((now - record.hung_since) / 4, kLongestPause)};
+  std::erase_if(records_, [&](const auto& entry) { return entry.second.expiry <= now; });
+  records_[route] = {now + kLongestUploadProbe};
   any_ = true;
 }
 
@@ -122,10 +117,9 @@ void Stragglers::OnProgress(const std::string& route) {
 bool Stragglers::CutsShort(const std::string& route, const void* upload, TimePoint now) {
   std::lock_guard lock(mutex_);
   const auto found = records_.find(route);
-  if (found == records_.end()) return false;
+  if (found == records_.end() || found->second.expiry <= now) return false;
   Record& record = found->second;
-  if (record.next_probe + kLongestUploadProbe <= now) return false;
-  if (record.next_probe <= now) record = {record.hung_since, now + kLongestUploadProbe, upload};
+  if (record.probe == nullptr) record = {now + kLongestUploadProbe, upload};
   return record.probe != upload;
 }
 

@@ -74,16 +74,15 @@ class TrailingStreams {
 };
 
 // Stragglers: the routes that have held up an upload of this manager, and accepted nothing meanwhile.
-// A route is a peer and a subroute. Further uploads wait only briefly for these.
+// A route is a peer and a subroute. While memory is short, further uploads wait only briefly for these.
 //
-// A replica that has recovered may need longer than that wait to show progress. So now and then one
-// upload is a probe, which waits in full.
+// A replica that has recovered may need longer than that wait to show progress. So one upload at
+// a time is a probe, which waits in full.
 //
 // Thread-safe.
 class Stragglers {
  public:
-  // The route has accepted nothing for the time `waited`.
-  void Add(const std::string& route, Duration waited, TimePoint now);
+  void Add(const std::string& route, TimePoint now);
   // The route has completed an upload, or accepted a message that had to wait.
   void OnProgress(const std::string& route);
   // Whether `upload`, which the route holds up, waits only briefly. It may become the probe instead.
@@ -91,7 +90,7 @@ class Stragglers {
 
  private:
   struct Record {
-    TimePoint hung_since, next_probe;
+    TimePoint expiry;
     const void* probe = nullptr;
   };
 

@@ -5,6 +5,7 @@
 
 #include <array>
 #include <boost/asio/bind_cancellation_slot.hpp>
+#include <functional>
 #include <map>
 #include <numeric>
 #include <optional>
@@ -131,46 +132,41 @@ TEST_F(QuorumStreamTest, DefaultBacklogHolds16MiBWithoutACopy_AndAHungReplicaCos
   EXPECT_TRUE(disks_[2].files.empty());
 }
 
-TEST_F(QuorumStreamTest, StragglerIsRememberedUntilItMakesProgress) {
+TEST_F(QuorumStreamTest, OnlyOneUploadWaitsForAKnownStragglerWhileMemoryIsShort) {
   disks_[2] = {.fault = Fault::kHangs, .fault_after = 1};
-  Start();
+  Start({.max_buffered_bytes = 2 * kFits * kChunk});
   const auto upload = [&] {
     const TimePoint begun = cluster().Now();
     EXPECT_EQ(Put(Open(), kLarge), absl::OkStatus());
     const Duration took = cluster().Now() - begun;
-    EXPECT_EQ(ResultOf(2).ok(), disks_[2].fault == Fault::kNone);
+    EXPECT_FALSE(ResultOf(2).ok());
     return took;
   };
   EXPECT_GE(upload(), seconds(2));
+  EXPECT_GE(upload(), seconds(2));
+
+  Writer probe = group_->OpenQuorum(upload_, "probe", {}, [](const PeerResult<size_t>&) {}).value();
+  int written = 0;
+  const std::function<void(absl::Status)> write = [&](const absl::Status& status) {
+    if (status.ok() && ++written < kLarge)
+      probe.Write({0, Attachment(Zeros(kChunk), nullptr)}, write);
+  };
+  write(absl::OkStatus());
+  cluster().RunFor(milliseconds(500));
   EXPECT_LE(upload(), milliseconds(400));
-  // The probes become rarer while it hangs.
-  int probes = 0;
-  for (int i = 0; i < 300; ++i) probes += upload() > milliseconds(400);
-  EXPECT_GE(probes, 2);
-  EXPECT_LE(probes, 15);
-  cluster().RunFor(seconds(40));
-  EXPECT_GE(upload(), seconds(2));
-  disks_[2].fault = Fault::kNone;
-  disks_[2].per_chunk = milliseconds(10);
-  upload();
-  disks_[2].fault = Fault::kHangs;
-  EXPECT_GE(upload(), seconds(2));
+  EXPECT_LT(written, kLarge);
+  EXPECT_TRUE(cluster().RunUntil([&] { return written == kLarge; }, seconds(2)));
 }
 
-TEST_F(QuorumStreamTest, ReplicaWithSlowWritesGetsItsCopiesSoonAfterAPause) {
-  constexpr int kChunks = kFits + 6;
+TEST_F(QuorumStreamTest, HungUploadCostsTheNextOneNoCopy) {
   disks_[2] = {.fault = Fault::kHangs, .fault_after = 1};
   Start();
-  const auto copies = [&] {
-    EXPECT_EQ(Put(Open(), kChunks), absl::OkStatus());
-    return ResultOf(2).ok();
-  };
-  const TimePoint recovery = cluster().Now() + seconds(8);
-  while (cluster().Now() < recovery) ASSERT_FALSE(copies());
+  ASSERT_EQ(Put(Open(), kFits + 6), absl::OkStatus());
+  ASSERT_FALSE(ResultOf(2).ok());
   disks_[2].fault = Fault::kNone;
   disks_[2].per_chunk = milliseconds(300);
-  while (!copies()) ASSERT_LE(cluster().Now(), recovery + seconds(5));
-  EXPECT_TRUE(copies());
+  ASSERT_EQ(Put(Open(), kFits + 6), absl::OkStatus());
+  EXPECT_EQ(ResultOf(2), absl::OkStatus());
 }
 
 TEST_F(QuorumStreamTest, AttachmentIsInUseUntilTheLastTargetHasIt) {
