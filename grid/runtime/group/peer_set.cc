@@ -38,19 +38,15 @@ std::vector<const PeerHealth*> ConnectedOthers(const GroupSubroute& subroute,
   return others;
 }
 
-// The lower median of the shares of failed streams at the peers that are in use; 0 if there is none.
-// With the mean, two failing peers of three would excuse each other.
+// The lowest share of failed streams at the peers that are in use; 0 if there is none.
+// With the mean or the median, a majority of failing peers would excuse each other.
 double UsualFailureShare(const Rotation<GroupEndpoint>::Endpoints& among) {
-  std::vector<double> shares;
-  shares.reserve(among.size());
+  std::optional<double> lowest;
   for (const auto& endpoint : among) {
     if (!endpoint->left && !endpoint->stream_health.avoided())
-      shares.push_back(endpoint->stream_health.failure_share());
+      lowest = std::min(lowest.value_or(1), endpoint->stream_health.failure_share());
   }
-  if (shares.empty()) return 0;
-  const auto median = shares.begin() + (std::ssize(shares) - 1) / 2;
-  std::nth_element(shares.begin(), median, shares.end());
-  return *median;
+  return lowest.value_or(0);
 }
 
 StreamHealth::End StreamEndOf(const absl::Status& outcome) {

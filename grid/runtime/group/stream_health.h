@@ -48,7 +48,7 @@ class StreamHealth {
   // True also if no stream of the handler has ended yet.
   bool LastSucceeded(HandlerId handler) const;
 
-  // Must precede Accepts. `usual_share` is the median failure_share() of the peers that are in use.
+  // Must precede Accepts. `usual_share` is the lowest failure_share() of the peers that are in use.
   void Advance(const Position& at, double usual_share);
   // OnEnded must follow once.
   Stream OnBegun(HandlerId handler, Choice choice, const Position& at);

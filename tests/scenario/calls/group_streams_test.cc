@@ -3,7 +3,9 @@
 
 #include <array>
 #include <deque>
+#include <memory>
 #include <optional>
+#include <random>
 #include <string>
 #include <utility>
 #include <vector>
@@ -395,6 +397,29 @@ TEST_F(GroupStreamsTest, WaitConnectedAwaitsANumberOfPeersAtOnce) {
   ASSERT_TRUE(cluster().Start(1).ok());
   cluster().RunFor(seconds(10));
   EXPECT_EQ(three.value(), absl::OkStatus());
+}
+
+using LargeGroupStreamsTest = ScenarioTest;
+
+TEST_F(LargeGroupStreamsTest, AvoidAMajorityThatFailsHalfOfItsStreams) {
+  const auto failed = std::make_shared<int>(0);
+  MakeAndStart({.nodes = 8, .setup = [failed](int node, Manager& manager) {
+                  const auto serve = [node, failed, dice = std::make_shared<std::mt19937>(node)](
+                                         Download::HandlerStream stream, RequestContext&) {
+                    const bool fails = node >= 2 && (*dice)() % 2 == 0;
+                    *failed += fails;
+                    stream.Finish(fails ? absl::DataLossError("bad sector") : absl::OkStatus());
+                  };
+                  ASSERT_TRUE(kDownload.Register(manager, serve).ok());
+                }});
+  std::vector<std::string> hosts;
+  for (int node = 0; node < 8; ++node) hosts.push_back(cluster().name(node));
+  const PeerGroup group = PeerGroup::Of(cluster().manager(0), hosts).value();
+  for (int i = 0; i < 1500; ++i) {
+    const auto stream = kDownload.Open(group.Any()).value();
+    cluster().RunFor(milliseconds(2));
+  }
+  EXPECT_LE(*failed, 150);
 }
 
 }  // namespace grid::group_streams_test
