@@ -200,7 +200,7 @@ TEST_F(GroupStreamsTest, AvoidAFullPeerUntilTheOthersAreFullToo) {
   replicas_[1].streams_end = full;
   EXPECT_EQ(Streams(group_->Any(), 15, milliseconds(5))[1], 3);
   replicas_ = {Replica{.streams_end = full}, Replica{}, Replica{.streams_end = full}};
-  Streams(group_->Any(), 4, milliseconds(5));
+  Streams(group_->Any(), 6, milliseconds(5));
   replicas_ = {};
   EXPECT_THAT(Streams(group_->Any(), 15, milliseconds(5)), Each(5));
 }
