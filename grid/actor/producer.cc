@@ -450,7 +450,7 @@ BatchSink SinkTo(std::shared_ptr<PublisherCore> to) {
     if (last->has_value()) {
       std::erase_if((*last)->failed, [&](const PublishReport::Failure& one) {
         return absl::IsNotFound(one.status) && FateOf(one.status) == TargetFate::kEnded &&
-               !to->ExpectsReturnOf(one.target);
+               !to->ExpectsReturnOf(one.target, (*last)->reached);
       });
     }
     const auto slot = completion.cancellation_slot();

@@ -157,6 +157,29 @@ TEST_F(ReceiversTest, ProducerRetriesABatchForASubscriberThatIsAway) {
   EXPECT_EQ(handled_, 2);
 }
 
+TEST_F(ReceiversTest, ProducerTakesNoHolderThatHasTheBatchForAReturningSubscriber) {
+  static constexpr MessageType<std::vector<int>> kItems{"items"};
+  const ActorHandle broken =
+      Start("room/shared/1",
+            Hears(kItems, [](const std::vector<int>&) { return absl::DataLossError("bad"); }),
+            kHost, "gold", Holding::kShared);
+  Start("room/shared/1", Hears(kItems, [](const std::vector<int>&) {}), kOtherHost, "gold",
+        Holding::kShared);
+  const auto retry = [](const BatchFailure&) { return ProducerDecision::RetryAfter(seconds(1)); };
+  testing::Cluster& cluster = fleet_.simulation.cluster();
+  const auto producer =
+      Producer<int>::Make(
+          client().Topic("room"), kItems,
+          {.io = &cluster.io(), .on_failure = retry, .clock = cluster.shared_clock()})
+          .value();
+  std::optional<absl::Status> produced;
+  producer->Produce(1, [&](const absl::Status& status) { produced = status; });
+  fleet_.simulation.RunFor(milliseconds(500));
+  broken.Stop(StopMode::kAfterCurrent, asio::detached);
+  ASSERT_TRUE(fleet_.simulation.RunUntil([&] { return produced.has_value(); }, seconds(90)));
+  EXPECT_EQ(*produced, absl::OkStatus());
+}
+
 TEST_F(ReceiversTest, LargeErrorsStillReachTheirPublications) {
   Start("room/broken/1", Hears(kLine, [](const std::string&) {
           return absl::DataLossError(std::string(200'000, 'x'));

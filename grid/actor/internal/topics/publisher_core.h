@@ -64,8 +64,8 @@ class PublisherCore final : public StoppingPublisher,
   void Publish(EncodedMessage&& message, PublishCompletion with_report, SendCompletion with_status,
                std::unique_ptr<AbsenceHandler> on_absent = nullptr);
   void Republish(EncodedMessage&& message, PublishReport report, PublishCompletion completion);
-  // Whether the name of `gone` is away, or has a later holder.
-  bool ExpectsReturnOf(const Target& gone);
+  // Whether the name of `gone` is away, or has a later holder that is not among `reached`.
+  bool ExpectsReturnOf(const Target& gone, const std::vector<Target>& reached);
   PublisherStats Stats() const;
   const std::shared_ptr<RecipientsCore>& to() const { return to_; }
 

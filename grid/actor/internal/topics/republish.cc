@@ -2,6 +2,7 @@
 // publisher. Any thread.
 #include "grid/actor/internal/topics/publisher_core.h"
 
+#include <algorithm>
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <map>
 #include <mutex>
@@ -147,11 +148,13 @@ std::shared_ptr<RecipientsCore> HandleByName(const RecipientsCore& to, const Nam
   return RecipientsCore::Make(to.context().shared_from_this(), actor.text(), policy, to.from());
 }
 
-bool PublisherCore::ExpectsReturnOf(const Target& gone) {
+bool PublisherCore::ExpectsReturnOf(const Target& gone, const std::vector<Target>& reached) {
   const Lock lock(mutex_);
   bool expected = false;
-  for (const CandidatePtr& holder : to_->outbox().Holders(gone.name))
-    expected |= holder->target.epoch > gone.epoch && !holder->draining;
+  for (const CandidatePtr& holder : to_->outbox().Holders(gone.name)) {
+    expected |= holder->target.epoch > gone.epoch && !holder->draining &&
+                std::ranges::find(reached, holder->target) == reached.end();
+  }
   for (auto at = subscribers_.lower_bound({gone.name, gone.epoch});
        at != subscribers_.end() && at->first.first == gone.name; ++at)
     expected |= at->second->presence.expected() && IsAway(*at->second);
