@@ -62,13 +62,17 @@ def test_each_server_of_a_list_has_its_own_ids(queries: list[object]) -> None:
     assert len(queries) < 60
 
 
-def test_a_handler_is_not_missing_while_another_server_is_first_dialed() -> None:
+def test_a_handler_is_not_missing_while_another_server_is_first_dialed(monkeypatch: pytest.MonkeyPatch) -> None:
     address = free_address()
     with serving(address, "other"), socket.create_server(("127.0.0.1", 0)) as silent:
         with grid.Client([address, f"127.0.0.1:{silent.getsockname()[1]}"]) as client:
             client.call("other")
+            monkeypatch.setattr(_schemas, "_FIRST_DIAL_SECONDS", 600)
             with pytest.raises((grid.Unavailable, grid.DeadlineExceeded)):
                 client.call("read", timeout=0.3)
+            monkeypatch.undo()
+            with pytest.raises(grid.Unimplemented):
+                client.call("read")
 
 
 def test_an_attempt_is_not_sent_on_a_later_connection() -> None:

@@ -22,6 +22,7 @@ _OPTIONAL, _LIST, _MAP, _MULTIMAP, _STRUCT, _TUPLE, _VARIANT = range(10, 17)
 _UNKNOWN = {"kind": 0, "parts": [], "fields": []}
 _MAX_SIGNATURES = 65_536  # for each server
 # A message does not wait longer for its schema, and a failed query is repeated only after a while.
+_FIRST_DIAL_SECONDS = 2.0  # after this time, a server that is still being dialed counts as down
 _MESSAGE_QUERY_SECONDS = 1.0
 _MESSAGE_REQUERY_SECONDS = 30.0
 
@@ -171,6 +172,7 @@ class Servers:
     def __init__(self, backend: Backend) -> None:
         self._native = _native.new_servers(backend.node)
         self._connections: dict[str, _Connection] = {}
+        self._begun = time.monotonic()
 
     def try_each(self, handler: Handler[Any, Any] | str | int, subroute: str, streams: bool, end: float,
                  send: Callable[[Handle, Signature], Operation[Result]]) -> Operation[Result]:
@@ -188,8 +190,9 @@ class Servers:
                         raise
                     missing = isinstance(error, Unimplemented)
                     # Prefer the error of a first dial, so that the call is repeated: that server may have the handler.
-                    if failure is None or server[1] < 0 or isinstance(failure, Unavailable) and not dialing:
-                        failure, dialing = error, server[1] < 0
+                    is_dialed = server[1] < 0 and time.monotonic() < self._begun + _FIRST_DIAL_SECONDS
+                    if failure is None or is_dialed or isinstance(failure, Unavailable) and not dialing:
+                        failure, dialing = error, is_dialed
             raise failure or Unavailable("the client has no servers", "not-sent")
         finally:
             failure = None  # it would otherwise form a cycle with its traceback
