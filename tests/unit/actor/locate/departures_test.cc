@@ -8,7 +8,9 @@ namespace grid::internal::departures_test {
 
 TEST(Departures, KeepTheRecordOfAMarkerOnlyWhileAPublisherHoldsItsActor) {
   Departures departures;
-  const auto name = [](int number) { return Name::Parse(absl::StrCat("shop/user/", number)).value(); };
+  const auto name = [](int number) {
+    return Name::Parse(absl::StrCat("shop/user/", number)).value();
+  };
   Candidate held(Entry{.name = name(0)}, "self");
   departures.OnDeclared(held);
   for (int number = 0; number < 1000; ++number) {
