@@ -21,8 +21,8 @@ _NO_PAYLOAD, _MESSAGEPACK = 1, 2
 _OPTIONAL, _LIST, _MAP, _MULTIMAP, _STRUCT, _TUPLE, _VARIANT = range(10, 17)
 _UNKNOWN = {"kind": 0, "parts": [], "fields": []}
 _MAX_SIGNATURES = 65_536  # for each server
-# A message does not wait longer for its schema, and a failed query is repeated only after a while.
 _FIRST_DIAL_SECONDS = 2.0  # after this time, a server that is still being dialed counts as down
+# A message does not wait longer for its schema, and a failed query is repeated only after a while.
 _MESSAGE_QUERY_SECONDS = 1.0
 _MESSAGE_REQUERY_SECONDS = 30.0
 
