@@ -163,8 +163,8 @@ TEST_F(ReceiversTest, ProducerTakesNoHolderThatHasTheBatchForAReturningSubscribe
       Start("room/shared/1",
             Hears(kItems, [](const std::vector<int>&) { return absl::DataLossError("bad"); }),
             kHost, "gold", Holding::kShared);
-  Start("room/shared/1", Hears(kItems, [](const std::vector<int>&) {}), kOtherHost, "gold",
-        Holding::kShared);
+  Start("room/shared/1", Hears(kItems, [this](const std::vector<int>&) { ++handled_; }), kOtherHost,
+        "gold", Holding::kShared);
   const auto retry = [](const BatchFailure&) { return ProducerDecision::RetryAfter(seconds(1)); };
   testing::Cluster& cluster = fleet_.simulation.cluster();
   const auto producer =
@@ -174,10 +174,50 @@ TEST_F(ReceiversTest, ProducerTakesNoHolderThatHasTheBatchForAReturningSubscribe
           .value();
   std::optional<absl::Status> produced;
   producer->Produce(1, [&](const absl::Status& status) { produced = status; });
-  fleet_.simulation.RunFor(milliseconds(500));
+  fleet_.simulation.RunFor(milliseconds(3'500));
   broken.Stop(StopMode::kAfterCurrent, asio::detached);
   ASSERT_TRUE(fleet_.simulation.RunUntil([&] { return produced.has_value(); }, seconds(90)));
   EXPECT_EQ(*produced, absl::OkStatus());
+  EXPECT_EQ(handled_, 1);
+}
+
+TEST_F(ReceiversTest, ProducerRetriesABatchForAGroupOnlyWhileAWorkerIsExpected) {
+  static constexpr MessageType<std::vector<int>> kItems{"items"};
+  const auto retry = [](const BatchFailure&) { return ProducerDecision::RetryAfter(seconds(1)); };
+  testing::Cluster& cluster = fleet_.simulation.cluster();
+  const auto producer =
+      Producer<int>::Make(
+          Publisher(client().To(Room(), Routing::OnePerNextSegment())), kItems,
+          {.io = &cluster.io(), .on_failure = retry, .clock = cluster.shared_clock()})
+          .value();
+  const auto fails_at_0 = Hears(kItems, [this](const std::vector<int>& items) {
+    handled_ += items[0];
+    return items[0] == 0 ? absl::DataLossError("bad") : absl::OkStatus();
+  });
+  std::optional<absl::Status> produced;
+  const auto fail_and_stop = [&](const ActorHandle& worker) {
+    produced.reset();
+    producer->Produce(0, [&](const absl::Status& status) { produced = status; });
+    fleet_.simulation.RunFor(milliseconds(500));
+    worker.Stop(StopMode::kAfterCurrent, asio::detached);
+    fleet_.simulation.RunFor(seconds(10));
+  };
+  fail_and_stop(Start("room/workers/1", fails_at_0));
+  EXPECT_EQ(produced, absl::OkStatus());
+
+  const ActorHandle last = Start("room/workers/2", fails_at_0);
+  Start("room/workers/3", fails_at_0, kOtherHost);
+  for (int i = 0; i < 2; ++i) {
+    producer->Produce(1, [](const absl::Status&) {});
+    fleet_.simulation.RunFor(seconds(1));
+  }
+  Retire("room/workers/3", kOtherHost);
+  fail_and_stop(last);
+  EXPECT_EQ(produced, std::nullopt);
+  Start("room/workers/3", Hears(kItems, [this](const std::vector<int>&) { ++handled_; }));
+  fleet_.simulation.RunFor(seconds(2));
+  EXPECT_EQ(produced, absl::OkStatus());
+  EXPECT_EQ(handled_, 3);
 }
 
 TEST_F(ReceiversTest, LargeErrorsStillReachTheirPublications) {

@@ -41,10 +41,11 @@ void GatherOperation::OnListed(const absl::Status& listed) {
     std::vector<size_t> all;
     for (CandidatePtr& candidate : *selected) {
       const Target& target = candidate->target;
+      known_.emplace(target.name, target.epoch);
+      if (left_out_.contains(target)) continue;
       const bool same = !slots_.empty() && slots_.back().candidate->target.name == target.name;
       twin = same && message_.call != 0 ? twin + 1 : 0;
       if (twin == calls.size()) calls.push_back(context.NextNumber());
-      known_.emplace(target.name, target.epoch);
       all.push_back(slots_.size());
       slots_.push_back({.candidate = std::move(candidate), .call = calls[twin]});
     }

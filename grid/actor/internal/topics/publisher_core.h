@@ -64,7 +64,7 @@ class PublisherCore final : public StoppingPublisher,
   void Publish(EncodedMessage&& message, PublishCompletion with_report, SendCompletion with_status,
                std::unique_ptr<AbsenceHandler> on_absent = nullptr);
   void Republish(EncodedMessage&& message, PublishReport report, PublishCompletion completion);
-  // Whether the name of `gone` is away, or has a later holder that is not among `reached`.
+  // Whether the name of `gone` or its group is away, or it has a later holder not in `reached`.
   bool ExpectsReturnOf(const Target& gone, const std::vector<Target>& reached);
   PublisherStats Stats() const;
   const std::shared_ptr<RecipientsCore>& to() const { return to_; }
@@ -138,8 +138,8 @@ class PublisherCore final : public StoppingPublisher,
   void OnFailure(const SubscriberPtr& failed, const absl::Status& failure);
   // Another subscriber of its group; with `present`, one that is not absent. Null: there is none.
   SubscriberPtr StandIn(const TopicSubscriber& subscriber, bool present);
-  // Another subscriber of its group that is expected back, or null.
-  SubscriberPtr ExpectedStandIn(const TopicSubscriber& subscriber);
+  // A subscriber of the group of `worker` that is expected back, or null.
+  SubscriberPtr ExpectedStandIn(const Name& worker);
   // `seen`: as for Outbox::WhenDue.
   void Wait(const SubscriberPtr& subscriber, NextStep step, const absl::Status& why,
             uint32_t seen = 0);

@@ -9,6 +9,7 @@
 #include <set>
 
 #include "grid/actor/internal/rejections.h"
+#include "grid/actor/internal/send/gather_operation.h"
 #include "grid/actor/internal/topic_filter.h"
 #include "handlers/delivery.h"
 
@@ -63,10 +64,14 @@ void RepublishSingly(const std::shared_ptr<const EncodedMessage>& message,
   for (const Retry& retry : retries) {
     auto sent = [count, failed = retry.first, all, result](const RawResult& outcome) {
       const bool other_worker = outcome.target != nullptr && !failed.member.empty();
+      absl::Status status = outcome.answer.status();
+      // Mark a group without workers as gone, so that a producer can leave it out.
+      if (!failed.member.empty() && absl::IsNotFound(status) &&
+          DeliveryOf(status) == Delivery::kNotSent)
+        status = WithFate(std::move(status), TargetFate::kEnded);
       {
         const std::lock_guard lock(result->mutex);
-        AddToReport(result->report, other_worker ? *outcome.target : failed,
-                    outcome.answer.status(), count);
+        AddToReport(result->report, other_worker ? *outcome.target : failed, status, count);
         if (result->report.meant() < all) return;
       }
       result->done(std::move(result->report));
@@ -104,6 +109,7 @@ void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage
       completion.cancellation_slot(), asio::cancellation_type::terminal,
       [cancellation] { cancellation->Cancel(absl::CancelledError("cancelled")); });
   const auto shared = std::make_shared<const EncodedMessage>(std::move(message));
+  const std::set<Target> had(report.reached.begin(), report.reached.end());
   auto gathered = [to, count, shared, retries, unanswered = std::move(unanswered), cancellation,
                    report = std::move(report),
                    completion = std::move(completion)](const RawResults& results) mutable {
@@ -112,9 +118,7 @@ void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage
       count(&PublisherStats::not_published);
       return completion(results.status);
     }
-    const std::set<Target> had(report.reached.begin(), report.reached.end());
     for (const RawResult& one : results.results) {
-      if (had.contains(*one.target)) continue;
       AddToReport(report, *one.target, one.answer.status(), count);
       if (const auto at = unanswered.find(one.target->name); at != unanswered.end())
         unanswered.erase(at);
@@ -134,8 +138,9 @@ void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage
   };
   if (names.empty()) return gathered(RawResults());
   StartCancellable(*cancellation, [&](asio::cancellation_slot slot) {
-    StartGatherAll(those, SamePublication(shared),
-                   ResultsCompletion(asio::bind_cancellation_slot(slot, std::move(gathered))));
+    ResultsCompletion all(asio::bind_cancellation_slot(slot, std::move(gathered)));
+    std::make_shared<GatherOperation>(those, SamePublication(shared), std::move(all), had)
+        ->Start(&ActorStats::gathers, slot);
   });
 }
 
@@ -150,7 +155,7 @@ std::shared_ptr<RecipientsCore> HandleByName(const RecipientsCore& to, const Nam
 
 bool PublisherCore::ExpectsReturnOf(const Target& gone, const std::vector<Target>& reached) {
   const Lock lock(mutex_);
-  bool expected = false;
+  bool expected = ExpectedStandIn(gone.name) != nullptr;
   for (const CandidatePtr& holder : to_->outbox().Holders(gone.name)) {
     expected |= holder->target.epoch > gone.epoch && !holder->draining &&
                 std::ranges::find(reached, holder->target) == reached.end();

@@ -6,6 +6,7 @@
 
 #include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/send/delivery_order.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 
@@ -232,11 +233,11 @@ SubscriberPtr PublisherCore::StandIn(const TopicSubscriber& subscriber, bool pre
   return nullptr;
 }
 
-SubscriberPtr PublisherCore::ExpectedStandIn(const TopicSubscriber& subscriber) {
-  if (!audience_.InGroup(*subscriber.target) || !to_->selector().under().has_value())
+SubscriberPtr PublisherCore::ExpectedStandIn(const Name& worker) {
+  if (!audience_.grouped() || IsNameOfPattern(worker.text()) || !to_->selector().under())
     return nullptr;
   const size_t segments = to_->selector().under()->size() + 1;
-  const std::string_view group = GroupOf(subscriber.target->target.name, segments);
+  const std::string_view group = GroupOf(worker, segments);
   for (const auto& [key, other] : subscribers_) {
     if (other->presence.expected() && GroupOf(key.first, segments) == group && IsAway(*other))
       return other;
@@ -423,7 +424,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   const bool dropped = left && !missing && !stops;
   if (dropped) subscriber.presence.OnLeft();
   subscriber.NoteFateOfPattern(why, dropped && successor == nullptr);
-  const SubscriberPtr expected = left ? ExpectedStandIn(subscriber) : nullptr;
+  const SubscriberPtr expected = left ? ExpectedStandIn(subscriber.target->target.name) : nullptr;
   const bool had_kept = queue.HasKept();
   queue.SetKept(true);
   for (size_t i = 0; i < queue.size();) {
