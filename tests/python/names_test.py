@@ -3,6 +3,7 @@ import asyncio
 import collections
 import contextlib
 import socket
+import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -62,17 +63,18 @@ def test_each_server_of_a_list_has_its_own_ids(queries: list[object]) -> None:
     assert len(queries) < 60
 
 
-def test_a_handler_is_not_missing_while_another_server_is_first_dialed(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("limit", "timeout"), [(2, 60), (600, 4)])
+def test_a_handler_is_missing_only_after_a_wait_for_first_dials(
+        monkeypatch: pytest.MonkeyPatch, limit: int, timeout: int) -> None:
+    monkeypatch.setattr(_schemas, "_FIRST_DIAL_SECONDS", limit)
     address = free_address()
     with serving(address, "other"), socket.create_server(("127.0.0.1", 0)) as silent:
         with grid.Client([address, f"127.0.0.1:{silent.getsockname()[1]}"]) as client:
+            begun = time.monotonic()
             client.call("other")
-            monkeypatch.setattr(_schemas, "_FIRST_DIAL_SECONDS", 600)
-            with pytest.raises((grid.Unavailable, grid.DeadlineExceeded)):
-                client.call("read", timeout=0.3)
-            monkeypatch.undo()
             with pytest.raises(grid.Unimplemented):
-                client.call("read")
+                client.call("read", timeout=timeout)
+            assert time.monotonic() - begun >= 2
 
 
 def test_an_attempt_is_not_sent_on_a_later_connection() -> None:

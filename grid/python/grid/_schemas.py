@@ -181,6 +181,7 @@ class Servers:
         to = _native.new_attempts(self._native, subroute, hash(name) % 65535 + 1 if streams else 0)
         failure: Error | None = None
         missing = dialing = False
+        dials_end = min(self._begun + _FIRST_DIAL_SECONDS, (self._begun + end) / 2)  # leaves time for the call
         try:
             while (server := _native.next_attempt(to, missing))[0]:
                 try:
@@ -190,7 +191,7 @@ class Servers:
                         raise
                     missing = isinstance(error, Unimplemented)
                     # Prefer the error of a first dial, so that the call is repeated: that server may have the handler.
-                    is_dialed = server[1] < 0 and time.monotonic() < self._begun + _FIRST_DIAL_SECONDS
+                    is_dialed = server[1] < 0 and time.monotonic() < dials_end
                     if failure is None or is_dialed or isinstance(failure, Unavailable) and not dialing:
                         failure, dialing = error, is_dialed
             raise failure or Unavailable("the client has no servers", "not-sent")
