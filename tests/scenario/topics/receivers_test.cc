@@ -187,8 +187,8 @@ TEST_F(ReceiversTest, ProducerRetriesABatchForAGroupOnlyWhileAWorkerIsExpected) 
   testing::Cluster& cluster = fleet_.simulation.cluster();
   const auto producer =
       Producer<int>::Make(
-          Publisher(client().To(Room(), Routing::OnePerNextSegment())), kItems,
-          {.io = &cluster.io(), .on_failure = retry, .clock = cluster.shared_clock()})
+          Publisher(client().To(Room(), Routing::OnePerNextSegment(), {.wait_for_holder = true})),
+          kItems, {.io = &cluster.io(), .on_failure = retry, .clock = cluster.shared_clock()})
           .value();
   const auto fails_at_0 = Hears(kItems, [this](const std::vector<int>& items) {
     handled_ += items[0];
@@ -445,6 +445,28 @@ TEST_F(ReceiversTest, LargeGroupLosesNoJobWhileItsWorkersLeaveAndMove) {
   fleet_.Finish();
   EXPECT_EQ(fleet_.FirstError(), absl::OkStatus());
   EXPECT_EQ(handled_, 2 * kWorkers);
+}
+
+TEST_F(ReceiversTest, ProducerRetriesNoJobThatAnotherWorkerHasDone) {
+  static constexpr MessageType<std::vector<int>> kItems{"items"};
+  Start("room/workers/1",
+        Hears(kItems, [](const std::vector<int>&) { return absl::DataLossError("bad"); }), kHost,
+        "gold", Holding::kShared);
+  const auto retry = [](const BatchFailure&) { return ProducerDecision::RetryAfter(seconds(1)); };
+  testing::Cluster& cluster = fleet_.simulation.cluster();
+  const auto producer =
+      Producer<int>::Make(
+          Publisher(client().To(Room(), Routing::OnePerNextSegment())), kItems,
+          {.io = &cluster.io(), .on_failure = retry, .clock = cluster.shared_clock()})
+          .value();
+  std::optional<absl::Status> produced;
+  producer->Produce(1, [&](const absl::Status& status) { produced = status; });
+  fleet_.simulation.RunFor(milliseconds(500));
+  Start("room/workers/1", Hears(kItems, [this](const std::vector<int>&) { ++handled_; }),
+        kOtherHost, "gold", Holding::kShared);
+  fleet_.simulation.RunFor(seconds(5));
+  EXPECT_EQ(produced, absl::OkStatus());
+  EXPECT_EQ(handled_, 1);
 }
 
 TEST_F(ReceiversTest, RepublishPassesAJobOnAndKeepsAnyOtherFailure) {

@@ -36,17 +36,25 @@ void AddToReport(PublishReport& report, const Target& target, const absl::Status
 // A failed subscriber, and the handle that reaches it or another worker of its group.
 using Retry = std::pair<Target, std::shared_ptr<RecipientsCore>>;
 
-// Null unless `failed` is a worker of a group below the path of `to`.
-std::shared_ptr<RecipientsCore> HandleOfGroup(const RecipientsCore& to, const Name& failed) {
+// Empty unless `worker` belongs to a group below the path of `to`.
+std::string_view GroupOfWorker(const RecipientsCore& to, const Target& worker) {
+  const auto& topic = to.selector().under();
+  if (to.routing().mode() != Routing::Mode::kOnePerNextSegment || !topic.has_value() ||
+      worker.member.empty() || IsNameOfPattern(worker.name.text()) ||
+      worker.name.size() <= topic->size())
+    return {};
+  return GroupOf(worker.name, topic->size() + 1);
+}
+
+std::shared_ptr<RecipientsCore> HandleOfGroup(const RecipientsCore& to, std::string_view path) {
   const Selector& topic = to.selector();
-  if (to.routing().mode() != Routing::Mode::kOnePerNextSegment || !topic.under().has_value() ||
-      IsNameOfPattern(failed.text()) || failed.size() <= topic.under()->size())
-    return nullptr;
-  Selector group = Selector::Under(*Path::Parse(GroupOf(failed, topic.under()->size() + 1)));
+  Selector group = Selector::Under(*Path::Parse(path));
   group.Except({topic.except().begin(), topic.except().end()});
   for (const auto& [key, value] : topic.where()) group.Where(key, value);
+  CallPolicy policy = to.policy();
+  policy.wait_for_holder = false;  // report an empty group as gone, as for a single subscriber
   return RecipientsCore::Make(to.context().shared_from_this(), std::move(group),
-                              Routing::RoundRobin(), to.policy(), to.from());
+                              Routing::RoundRobin(), policy, to.from());
 }
 
 // Sends `message` through each handle, and adds the outcomes to `report`.
@@ -91,7 +99,11 @@ void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage
   std::multimap<Name, PublishReport::Failure> unanswered;
   std::vector<Name> names;
   const bool too_many = report.failed.size() > Selector::kMaxNames;
+  std::set<std::string_view> served;  // groups in which a worker has the message
+  for (const Target& one : report.reached) served.insert(GroupOfWorker(*to, one));
+  served.erase("");
   for (PublishReport::Failure& failure : std::exchange(report.failed, {})) {
+    if (served.contains(GroupOfWorker(*to, failure.target))) continue;
     const Name name = failure.target.name;
     // The whole topic's list lacks the patterns.
     if (failure.target.member.empty() || (too_many && IsNameOfPattern(name.text()))) {
@@ -124,8 +136,8 @@ void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage
         unanswered.erase(at);
     }
     for (const auto& [name, failure] : unanswered) {
-      if (auto group = HandleOfGroup(*to, name)) {
-        retries.emplace_back(failure.target, std::move(group));
+      if (const std::string_view group = GroupOfWorker(*to, failure.target); !group.empty()) {
+        retries.emplace_back(failure.target, HandleOfGroup(*to, group));
       } else {
         const absl::Status gone = WithFate(
             absl::NotFoundError(failure.target.ToString() + " has gone"), TargetFate::kEnded);
