@@ -469,6 +469,34 @@ TEST_F(ReceiversTest, ProducerRetriesNoJobThatAnotherWorkerHasDone) {
   EXPECT_EQ(handled_, 1);
 }
 
+TEST_F(ReceiversTest, ProducerRetriesAJobOnceForEachGroupAndOnlyWithItsAttributes) {
+  static constexpr MessageType<std::vector<int>> kItems{"items"};
+  bool broken = true;
+  const auto works = Hears(kItems, [&](const std::vector<int>&) {
+    handled_ += broken ? 0 : 1;
+    return broken ? absl::DataLossError("bad") : absl::OkStatus();
+  });
+  const ActorHandle first = Start("room/workers/1", works, kHost, "gold", Holding::kShared);
+  const auto retry = [](const BatchFailure&) { return ProducerDecision::RetryAfter(seconds(1)); };
+  testing::Cluster& cluster = fleet_.simulation.cluster();
+  const auto producer =
+      Producer<int>::Make(
+          Publisher(client().To(Room().Where("tier", "gold"), Routing::OnePerNextSegment())),
+          kItems, {.io = &cluster.io(), .on_failure = retry, .clock = cluster.shared_clock()})
+          .value();
+  std::optional<absl::Status> produced;
+  producer->Produce(1, [&](const absl::Status& status) { produced = status; });
+  fleet_.simulation.RunFor(milliseconds(500));
+  Start("room/workers/1", works, kOtherHost, "gold", Holding::kShared);
+  Start("room/workers/1", Hears(kItems, [](const std::vector<int>&) { ADD_FAILURE(); }), kOtherHost,
+        "tin", Holding::kShared);
+  first.Stop(StopMode::kAfterCurrent, asio::detached);
+  broken = false;
+  fleet_.simulation.RunFor(seconds(5));
+  EXPECT_EQ(produced, absl::OkStatus());
+  EXPECT_EQ(handled_, 1);
+}
+
 TEST_F(ReceiversTest, RepublishPassesAJobOnAndKeepsAnyOtherFailure) {
   const auto fails =
       Hears(kLine, [](const std::string&) { return absl::DataLossError("no disk"); });

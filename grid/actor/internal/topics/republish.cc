@@ -46,11 +46,15 @@ std::string_view GroupOfWorker(const RecipientsCore& to, const Target& worker) {
   return GroupOf(worker.name, topic->size() + 1);
 }
 
+// Adds the attributes by which `to` selects.
+Selector WithWhereOf(const RecipientsCore& to, Selector selector) {
+  for (const auto& [key, value] : to.selector().where()) selector.Where(key, value);
+  return selector;
+}
+
 std::shared_ptr<RecipientsCore> HandleOfGroup(const RecipientsCore& to, std::string_view path) {
-  const Selector& topic = to.selector();
-  Selector group = Selector::Under(*Path::Parse(path));
-  group.Except({topic.except().begin(), topic.except().end()});
-  for (const auto& [key, value] : topic.where()) group.Where(key, value);
+  Selector group = WithWhereOf(to, Selector::Under(*Path::Parse(path)));
+  group.Except({to.selector().except().begin(), to.selector().except().end()});
   CallPolicy policy = to.policy();
   policy.wait_for_holder = false;  // report an empty group as gone, as for a single subscriber
   return RecipientsCore::Make(to.context().shared_from_this(), std::move(group),
@@ -113,8 +117,9 @@ void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage
       unanswered.emplace(name, std::move(failure));
     }
   }
-  auto those = RecipientsCore::Make(to->context().shared_from_this(), Selector::Of(names),
-                                    Routing::All(), to->policy(), to->from());
+  auto those =
+      RecipientsCore::Make(to->context().shared_from_this(), WithWhereOf(*to, Selector::Of(names)),
+                           Routing::All(), to->policy(), to->from());
   if (!those->check().ok()) those = to;  // a selector takes fewer names
   const auto cancellation = std::make_shared<Cancellation>();
   to->context().OnCancel(
@@ -130,14 +135,17 @@ void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage
       count(&PublisherStats::not_published);
       return completion(results.status);
     }
+    std::set<std::string_view> asked;  // groups
     for (const RawResult& one : results.results) {
+      asked.insert(GroupOfWorker(*to, *one.target));
       AddToReport(report, *one.target, one.answer.status(), count);
       if (const auto at = unanswered.find(one.target->name); at != unanswered.end())
         unanswered.erase(at);
     }
     for (const auto& [name, failure] : unanswered) {
       if (const std::string_view group = GroupOfWorker(*to, failure.target); !group.empty()) {
-        retries.emplace_back(failure.target, HandleOfGroup(*to, group));
+        if (asked.insert(group).second)
+          retries.emplace_back(failure.target, HandleOfGroup(*to, group));
       } else {
         const absl::Status gone = WithFate(
             absl::NotFoundError(failure.target.ToString() + " has gone"), TargetFate::kEnded);
