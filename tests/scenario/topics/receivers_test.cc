@@ -469,7 +469,7 @@ TEST_F(ReceiversTest, ProducerRetriesNoJobThatAnotherWorkerHasDone) {
   EXPECT_EQ(handled_, 1);
 }
 
-TEST_F(ReceiversTest, ProducerRetriesAJobOnceForEachGroupAndOnlyWithItsAttributes) {
+TEST_F(ReceiversTest, ProducerRetriesAJobUntilOneSelectedWorkerHasDoneIt) {
   static constexpr MessageType<std::vector<int>> kItems{"items"};
   bool broken = true;
   const auto works = Hears(kItems, [&](const std::vector<int>&) {
@@ -488,8 +488,8 @@ TEST_F(ReceiversTest, ProducerRetriesAJobOnceForEachGroupAndOnlyWithItsAttribute
   producer->Produce(1, [&](const absl::Status& status) { produced = status; });
   fleet_.simulation.RunFor(milliseconds(500));
   Start("room/workers/1", works, kOtherHost, "gold", Holding::kShared);
-  Start("room/workers/1", Hears(kItems, [](const std::vector<int>&) { ADD_FAILURE(); }), kOtherHost,
-        "tin", Holding::kShared);
+  Start("room/workers/1", Hears(kItems, [](const std::vector<int>&) {}), kOtherHost, "tin",
+        Holding::kShared);
   first.Stop(StopMode::kAfterCurrent, asio::detached);
   broken = false;
   fleet_.simulation.RunFor(seconds(5));

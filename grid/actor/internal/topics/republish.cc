@@ -46,15 +46,18 @@ std::string_view GroupOfWorker(const RecipientsCore& to, const Target& worker) {
   return GroupOf(worker.name, topic->size() + 1);
 }
 
-// Adds the attributes by which `to` selects.
-Selector WithWhereOf(const RecipientsCore& to, Selector selector) {
-  for (const auto& [key, value] : to.selector().where()) selector.Where(key, value);
-  return selector;
+// A retry goes by name, so it may also reach a holder without the attributes by which `to` selects.
+bool HasAttributesOf(RecipientsCore& to, const Target& target) {
+  return to.selector().where().empty() ||
+         std::ranges::any_of(to.outbox().Holders(target.name),
+                             [&](const CandidatePtr& holder) { return holder->target == target; });
 }
 
 std::shared_ptr<RecipientsCore> HandleOfGroup(const RecipientsCore& to, std::string_view path) {
-  Selector group = WithWhereOf(to, Selector::Under(*Path::Parse(path)));
-  group.Except({to.selector().except().begin(), to.selector().except().end()});
+  const Selector& topic = to.selector();
+  Selector group = Selector::Under(*Path::Parse(path));
+  group.Except({topic.except().begin(), topic.except().end()});
+  for (const auto& [key, value] : topic.where()) group.Where(key, value);
   CallPolicy policy = to.policy();
   policy.wait_for_holder = false;  // report an empty group as gone, as for a single subscriber
   return RecipientsCore::Make(to.context().shared_from_this(), std::move(group),
@@ -104,7 +107,8 @@ void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage
   std::vector<Name> names;
   const bool too_many = report.failed.size() > Selector::kMaxNames;
   std::set<std::string_view> served;  // groups in which a worker has the message
-  for (const Target& one : report.reached) served.insert(GroupOfWorker(*to, one));
+  for (const Target& one : report.reached)
+    if (HasAttributesOf(*to, one)) served.insert(GroupOfWorker(*to, one));
   served.erase("");
   for (PublishReport::Failure& failure : std::exchange(report.failed, {})) {
     if (served.contains(GroupOfWorker(*to, failure.target))) continue;
@@ -117,9 +121,8 @@ void RepublishToFailed(const std::shared_ptr<RecipientsCore>& to, EncodedMessage
       unanswered.emplace(name, std::move(failure));
     }
   }
-  auto those =
-      RecipientsCore::Make(to->context().shared_from_this(), WithWhereOf(*to, Selector::Of(names)),
-                           Routing::All(), to->policy(), to->from());
+  auto those = RecipientsCore::Make(to->context().shared_from_this(), Selector::Of(names),
+                                    Routing::All(), to->policy(), to->from());
   if (!those->check().ok()) those = to;  // a selector takes fewer names
   const auto cancellation = std::make_shared<Cancellation>();
   to->context().OnCancel(
