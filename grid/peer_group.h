@@ -270,12 +270,12 @@ class PeerGroup {
   // Sends the request to every peer. Each peer has one result. Here and in Quorum the metadata of a
   // response is in its result, and RequestOptions::response_metadata and attachment_into are not
   // used.
-  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>>
-  PeerResults<Resp> All(const SingleHandler<Req, Resp>& handler, Given&& request,
+  template <typename Req, typename Resp>
+  PeerResults<Resp> All(const SingleHandler<Req, Resp>& handler,
+                        const std::type_identity_t<Req>& request,
                         const RequestOptions& options = {}) const {
-    const internal::GivenValue<Req, Given> given(request);
     internal::ScratchBuffer payload;
-    const absl::Status encoded = payload.Encode(*given);
+    const absl::Status encoded = payload.Encode(request);
     return PeerResults<Resp>(StartAll(handler.id(), payload.payload(), encoded, options),
                              handler.decoder());
   }
@@ -286,12 +286,11 @@ class PeerGroup {
   // calls: other peers may have executed the request. If one of the counted responses can't be
   // decoded, that is the error. With Rest::kFinish, a peer that fails beside a successful quorum is
   // named in a warning, at most once a minute.
-  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Quorum(const SingleHandler<Req, Resp>& handler, Given&& request, QuorumOptions quorum = {},
-              RequestOptions options = {}, Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given, Token> given(request);
-    internal::QuorumRequests encoded(std::in_place, *given);
+  template <typename Req, typename Resp, typename Token = asio::use_awaitable_t<>>
+  auto Quorum(const SingleHandler<Req, Resp>& handler, const std::type_identity_t<Req>& request,
+              QuorumOptions quorum = {}, RequestOptions options = {},
+              Token&& token = Token()) const {
+    internal::QuorumRequests encoded(std::in_place, request);
     return InitiateQuorum<PeerResponse<Resp>, Token>(handler, std::move(encoded), quorum, nullptr,
                                                      options, token);
   }
@@ -301,14 +300,12 @@ class PeerGroup {
   //
   // It runs without locks and never inside this function, usually on the peer's I/O thread. So it
   // must not block, and may run for several peers at once.
-  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
-            internal::ResultCallbackFor<PeerResult<Resp>> Callback,
+  template <typename Req, typename Resp, internal::ResultCallbackFor<PeerResult<Resp>> Callback,
             typename Token = asio::use_awaitable_t<>>
-  auto Quorum(const SingleHandler<Req, Resp>& handler, Given&& request, QuorumOptions quorum,
-              Callback&& on_result, RequestOptions options = {}, Token&& token = Token()) const {
-    if constexpr (internal::kIsAwaited<std::decay_t<Token>>) internal::WarnOfCaptures<Callback>();
-    const internal::GivenValue<Req, Given, Token> given(request);
-    internal::QuorumRequests encoded(std::in_place, *given);
+  auto Quorum(const SingleHandler<Req, Resp>& handler, const std::type_identity_t<Req>& request,
+              QuorumOptions quorum, Callback&& on_result, RequestOptions options = {},
+              Token&& token = Token()) const {
+    internal::QuorumRequests encoded(std::in_place, request);
     return InitiateQuorum<PeerResponse<Resp>, Token>(
         handler, std::move(encoded), quorum,
         Decoding<PeerResult<Resp>>(std::forward<Callback>(on_result), handler.decoder()), options,
@@ -357,7 +354,6 @@ class PeerGroup {
   auto QuorumEach(const SingleHandler<Req, Resp>& handler, Requests<Req> requests,
                   QuorumOptions quorum, Callback&& on_result, RequestOptions options = {},
                   Token&& token = Token()) const {
-    if constexpr (internal::kIsAwaited<std::decay_t<Token>>) internal::WarnOfCaptures<Callback>();
     internal::QuorumRequests encoded(requests);
     return InitiateQuorum<WithTarget<PeerResponse<Resp>>, Token>(
         handler, std::move(encoded), quorum,

@@ -74,11 +74,9 @@ class QuorumStream {
   //   kCancelled           the wait was cancelled, as by WithTimeout
   //   kInvalidArgument     a message can't be encoded, or their number is wrong
   //   kFailedPrecondition  another Write is in progress, or Finish has been called
-  template <internal::GivenAs<Message> Given = internal::InBraces<Message>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Write(Given&& message, Token&& token = Token()) {
-    const internal::GivenValue<Message, Given, Token> given(message);
-    internal::UploadMessages encoded = Encode(*given);
+  template <typename Token = asio::use_awaitable_t<>>
+  auto Write(const Message& message, Token&& token = Token()) {
+    internal::UploadMessages encoded = Encode(message);
     return internal::Initiate<Token, absl::Status>(token, &internal::StartUploadWrite, upload_,
                                                    std::move(encoded));
   }

@@ -2,14 +2,19 @@
 #ifndef GRID_HANDLERS_HANDLER_ID_H_
 #define GRID_HANDLERS_HANDLER_ID_H_
 
-#if __cplusplus <= 201703L
-#error "grid needs C++20: compile with -std=c++20"
+#if __cplusplus <= 202002L
+#error "grid needs C++23: compile with -std=c++23"
 #endif
 
 #include <compare>
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
+
+// Refuse older compilers, because some destroy the temporaries of a co_await twice.
+#if defined(_GLIBCXX_RELEASE) && _GLIBCXX_RELEASE < 16
+#error "grid needs GCC 16, or clang with the standard library of GCC 16"
+#endif
 
 namespace grid {
 

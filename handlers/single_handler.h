@@ -13,9 +13,6 @@
 // Any type that has a grid::Codec can be carried: MessagePack by default
 // (serialization/messagepack.h), NoPayload for nothing, std::optional<T> where nil is a value,
 // WithAttachment<T> for bulk data (serialization/attachment.h).
-//
-// With g++ 12, give a request in braces or by name: DiskInfoRequest{...} inside a co_await
-// expression is destroyed twice by that compiler, with a warning (handlers/internal/given.h).
 #ifndef GRID_HANDLERS_SINGLE_HANDLER_H_
 #define GRID_HANDLERS_SINGLE_HANDLER_H_
 
@@ -34,7 +31,6 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "handlers/handler_id.h"
-#include "handlers/internal/given.h"
 #include "handlers/recycled.h"
 #include "handlers/registrar.h"
 #include "handlers/requester.h"
@@ -224,14 +220,13 @@ class SingleHandler {
   // Errors: those of Requester::Request, and
   //   kInvalidArgument, not sent  the request can't be encoded; may complete inside Call
   //   kInvalidArgument, executed  the response can't be decoded; names the field
-  template <typename To, internal::GivenAs<Req> Given = internal::InBraces<Req>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Call(To&& to, Given&& request, RequestOptions options = {}, Token&& token = Token()) const {
+  template <typename To, typename Token = asio::use_awaitable_t<>>
+  auto Call(To&& to, const Req& request, RequestOptions options = {},
+            Token&& token = Token()) const {
     static_assert(std::is_base_of_v<Requester, std::decay_t<To>>,
                   "called over a Connection, a Subroute or another Requester");
-    const internal::GivenValue<Req, Given, Token> given(request);
     internal::ScratchBuffer payload;
-    absl::Status encoded = payload.Encode(*given);
+    absl::Status encoded = payload.Encode(request);
     return internal::InitiateChecked<Token, absl::StatusOr<Resp>>(
         [](auto handler, SingleHandler self, auto target, internal::ScratchBuffer bytes,
            const absl::Status& status, const RequestOptions& opts) {

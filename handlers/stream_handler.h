@@ -31,7 +31,6 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "handlers/handler_id.h"
-#include "handlers/internal/given.h"
 #include "handlers/registrar.h"
 #include "handlers/requester.h"
 #include "handlers/typed.h"
@@ -179,12 +178,10 @@ class StreamHandler {
 
   // Opens a stream over `to`, a Connection or a Subroute. Errors: kInvalidArgument, not sent, for a
   // payload that can't be encoded, and those of Streamer::OpenStream.
-  template <internal::GivenAs<Payload> Given = internal::InBraces<Payload>>
-  absl::StatusOr<CallerStream> Open(const Streamer& to, Given&& payload,
+  absl::StatusOr<CallerStream> Open(const Streamer& to, const Payload& payload,
                                     OpenOptions options = {}) const {
-    const internal::GivenValue<Payload, Given> given(payload);
     internal::ScratchBuffer bytes;
-    const absl::Status encoded = bytes.Encode(*given);
+    const absl::Status encoded = bytes.Encode(payload);
     if (!encoded.ok()) {
       return WithDelivery(internal::PayloadError("payload", encoded), Delivery::kNotSent);
     }

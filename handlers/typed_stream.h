@@ -25,7 +25,6 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "handlers/internal/given.h"
 #include "handlers/stream.h"
 #include "handlers/typed.h"
 
@@ -66,13 +65,11 @@ class TypedStream {
   // Completes when `value` is queued for sending, which waits for credit. The value is encoded
   // before Write returns. Errors: kInvalidArgument for a value that can't be encoded, and those of
   // Stream::Write.
-  template <internal::GivenAs<Out> Given = internal::InBraces<Out>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Write(Given&& value, Token&& token = Token()) {
+  template <typename Token = asio::use_awaitable_t<>>
+  auto Write(const Out& value, Token&& token = Token()) {
     static_assert(!std::is_same_v<Out, NoPayload>, "this end of the stream writes nothing");
-    const internal::GivenValue<Out, Given, Token> given(value);
     internal::ScratchBuffer payload;
-    absl::Status encoded = payload.Encode(*given);
+    absl::Status encoded = payload.Encode(value);
     if constexpr (kAwaits<Token>) {
       if (batches_writes_ && encoded.ok() && raw() &&
           raw().backend_->MayWriteAtOnce(payload.payload()))
@@ -104,9 +101,12 @@ class TypedStream {
   // error of the callback, or else the status of the stream. At the caller's end, an error cancels
   // the stream. A handler ends the stream by returning the error.
   template <typename Callback>
-  asio::awaitable<absl::Status> Results(Callback&& callback) {
-    internal::WarnOfCaptures<Callback>();
-    return ReadResults(std::forward<Callback>(callback));
+  asio::awaitable<absl::Status> Results(Callback callback) {
+    for (;;) {
+      Result next = co_await Read();
+      const std::optional<absl::Status> done = Take(next, callback);
+      if (done.has_value()) co_return *done;
+    }
   }
   template <typename Callback>
   absl::Status ResultsBlocking(Callback callback) {
@@ -174,15 +174,6 @@ class TypedStream {
     const asio::io_context* const io = internal::IoContextOf(executor);
     batches = io != nullptr;
     return batches && !io->stopped() && raw();
-  }
-
-  template <typename Callback>
-  asio::awaitable<absl::Status> ReadResults(Callback callback) {
-    for (;;) {
-      Result next = co_await Read();
-      const std::optional<absl::Status> done = Take(next, callback);
-      if (done.has_value()) co_return *done;
-    }
   }
 
   static Result Decoded(ReadResult message, const DecodeLimits& limits) {

@@ -1,4 +1,4 @@
-// Skips a test that needs something which this system or build lacks.
+// Skips a test that needs something which this system lacks.
 #ifndef GRID_TESTS_SKIPPING_H_
 #define GRID_TESTS_SKIPPING_H_
 
@@ -7,9 +7,6 @@
 #include <cstdlib>
 #include <fstream>
 #include <string>
-
-#include "absl/status/status.h"
-#include "grid/jwt_authenticator.h"
 
 namespace grid {
 
@@ -30,10 +27,6 @@ inline void SkipForLackOf(const std::string& missing) {
   }
   // GoogleTest takes this exception for a result that it has already recorded.
   throw ::testing::AssertionException({::testing::TestPartResult::kSkip, __FILE__, __LINE__, ""});
-}
-
-inline void NeedJwts() {
-  if (absl::IsUnimplemented(MakeJwtAuthenticator({}).status())) SkipForLackOf("cpp-jwt");
 }
 
 }  // namespace grid

@@ -10,11 +10,7 @@
 #include <thread>
 #include <vector>
 
-#if __has_include("grid/runtime/poll_loop.h")  // the release that tools/bench compares with
-#include <grid/runtime/poll_loop.h>
-#else
 #include "grid/runtime/io/loop_runner.h"
-#endif
 
 namespace grid::bench {
 

@@ -39,7 +39,6 @@
 #include "grid/base/log.h"
 #include "grid/directory/directory.h"
 #include "grid/manager.h"
-#include "handlers/internal/given.h"
 
 namespace grid {
 
@@ -63,25 +62,19 @@ class ActorSystem {
   //   kResourceExhausted: a limit was reached, which the error names.
   //   The errors of Directory::Register.
   //   The errors of the factory and of OnStart. The name is released after these.
-  template <internal::GivenAs<ActorOptions> Given = internal::InBraces<ActorOptions>,
-            typename Token = asio::use_awaitable_t<>,
-            std::convertible_to<ActorFactory> Factory = ActorFactory>
-  auto Start(Name name, Factory&& factory, Given&& options = {}, Token&& token = Token()) {
-    if constexpr (internal::kIsAwaited<std::decay_t<Token>>) internal::WarnOfCaptures<Factory>();
-    internal::GivenValue<ActorOptions, Given, Token> given(options);
+  template <typename Token = asio::use_awaitable_t<>>
+  auto Start(Name name, ActorFactory factory, ActorOptions options = {}, Token&& token = Token()) {
     return internal::Initiate<Token, absl::StatusOr<ActorHandle>>(
-        token, &ActorSystem::BeginStart, core_, std::move(name),
-        ActorFactory(std::forward<Factory>(factory)), given.Take());
+        token, &ActorSystem::BeginStart, core_, std::move(name), std::move(factory),
+        std::move(options));
   }
 
   // Registers `name` and opens a mailbox without an actor. Of `options` only the mailbox and the
   // directory settings apply. Errors as Start's.
-  template <internal::GivenAs<ActorOptions> Given = internal::InBraces<ActorOptions>,
-            typename Token = asio::use_awaitable_t<>>
-  auto OpenMailbox(Name name, Given&& options = {}, Token&& token = Token()) {
-    internal::GivenValue<ActorOptions, Given, Token> given(options);
+  template <typename Token = asio::use_awaitable_t<>>
+  auto OpenMailbox(Name name, ActorOptions options = {}, Token&& token = Token()) {
     return internal::Initiate<Token, absl::StatusOr<Mailbox>>(token, &ActorSystem::BeginOpen, core_,
-                                                              std::move(name), given.Take());
+                                                              std::move(name), std::move(options));
   }
 
   // Returns a handle for sending to the targets of `selector`. If an argument is invalid

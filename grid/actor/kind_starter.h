@@ -34,7 +34,6 @@
 #include "grid/directory/directory.h"
 #include "grid/membership/membership.h"
 #include "handlers/completion.h"
-#include "handlers/internal/given.h"
 
 namespace grid {
 
@@ -109,23 +108,19 @@ class KindStarter {
   //   kCancelled, maybe executed: terminal cancellation.
   //     Both are not sent if no member was asked yet.
   //   Errors of the factory, of OnStart and of the directory there: executed.
-  template <internal::GivenAs<StartRequest> Given = internal::InBraces<StartRequest>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Start(Given&& request, Token&& token = Token()) {
-    internal::GivenValue<StartRequest, Given, Token> given(request);
+  template <typename Token = asio::use_awaitable_t<>>
+  auto Start(StartRequest request, Token&& token = Token()) {
     return internal::Initiate<Token, absl::StatusOr<StartResult>>(token, &KindStarter::StartStart,
-                                                                  access(), given.Take());
+                                                                  access(), std::move(request));
   }
 
   // Completes once the actor has stopped and its name is released. Fails with kNotFound, rejected,
   // if the member does not have the actor. A stop is not retried. Cancellation ends the wait, not
   // the stop.
-  template <internal::GivenAs<StopRequest> Given = internal::InBraces<StopRequest>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Stop(Given&& request, Token&& token = Token()) {
-    internal::GivenValue<StopRequest, Given, Token> given(request);
+  template <typename Token = asio::use_awaitable_t<>>
+  auto Stop(StopRequest request, Token&& token = Token()) {
     return internal::Initiate<Token, absl::StatusOr<StopResult>>(token, &KindStarter::StartStop,
-                                                                 access(), given.Take());
+                                                                 access(), std::move(request));
   }
 
   KindStarterStats Stats() const;

@@ -50,7 +50,6 @@
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "handlers/completion.h"
-#include "handlers/internal/given.h"
 #include "serialization/messagepack.h"
 
 namespace grid {
@@ -201,15 +200,13 @@ class Producer {
   //   kCancelled, not sent: its cancellation slot was signalled before the item became part of a
   //     batch. A later cancellation has no effect.
   // With asio::detached, an error is logged at a limited rate. An empty callback ignores it.
-  template <internal::GivenAs<Item> Given = internal::InBraces<Item>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Produce(Given&& item, Token&& token = Token()) {
+  template <typename Token = asio::use_awaitable_t<>>
+  auto Produce(const Item& item, Token&& token = Token()) {
     if constexpr (internal::kIsDetached<Token>) {
-      Produce(std::forward<Given>(item), logger_);
+      Produce(item, logger_);
     } else {
-      const internal::GivenValue<Item, Given, Token> given(item);
       Buffer bytes;
-      absl::Status encoded = MessagePackCodec<Item>::Encode(*given, bytes);
+      absl::Status encoded = MessagePackCodec<Item>::Encode(item, bytes);
       return internal::Initiate<Token, absl::Status>(token, &internal::StartProduce, core_,
                                                      std::move(bytes), std::move(encoded));
     }

@@ -71,7 +71,6 @@
 #include "grid/actor/target.h"
 #include "handlers/blocking_call.h"
 #include "handlers/completion.h"
-#include "handlers/internal/given.h"
 #include "handlers/typed.h"
 
 namespace grid {
@@ -180,26 +179,24 @@ class Publisher {
   // policy's deadline limits the wait for the list of subscribers, and begins again for each
   // subscriber when the message is its next one. Terminal cancellation completes with kCancelled,
   // or with a report in which the subscribers not yet reached have failed with kCancelled.
-  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Publish(const MessageType<Req, Resp>& type, Given&& message, Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given, Token> given(message);
-    return Start(type, *given, std::nullopt, std::forward<Token>(token));
+  template <typename Req, typename Resp, typename Token = asio::use_awaitable_t<>>
+  auto Publish(const MessageType<Req, Resp>& type, const std::type_identity_t<Req>& message,
+               Token&& token = Token()) const {
+    return Start(type, message, std::nullopt, std::forward<Token>(token));
   }
 
   // Publishes like Publish, but without a report, whose cost grows with the number of subscribers.
   // Completes with the error of Publish, or with what PublishReport::status would say. With
   // asio::detached, both log a failure at a limited rate. An empty callback ignores it.
-  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Send(const MessageType<Req, Resp>& type, Given&& message, Token&& token = Token()) const {
+  template <typename Req, typename Resp, typename Token = asio::use_awaitable_t<>>
+  auto Send(const MessageType<Req, Resp>& type, const std::type_identity_t<Req>& message,
+            Token&& token = Token()) const {
     if constexpr (internal::kIsDetached<Token>) {
-      Send(type, std::forward<Given>(message), internal::FailureLogger{to(), type.name()});
+      Send(type, message, internal::FailureLogger{to(), type.name()});
     } else {
-      const internal::GivenValue<Req, Given, Token> given(message);
       return internal::Initiate<Token, absl::Status>(token, &internal::StartPublishWithoutReport,
                                                      core_,
-                                                     Recipients::Encoded<NoPayload>(type, *given));
+                                                     Recipients::Encoded<NoPayload>(type, message));
     }
   }
 
@@ -221,12 +218,10 @@ class Publisher {
   // has gone, another worker of its group gets the message; outside a group it fails with kNotFound.
   // Fails with kInvalidArgument for a report of another
   // publisher or another incarnation.
-  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Republish(const MessageType<Req, Resp>& type, Given&& message, PublishReport report,
-                 Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given, Token> given(message);
-    return Start(type, *given, std::move(report), std::forward<Token>(token));
+  template <typename Req, typename Resp, typename Token = asio::use_awaitable_t<>>
+  auto Republish(const MessageType<Req, Resp>& type, const std::type_identity_t<Req>& message,
+                 PublishReport report, Token&& token = Token()) const {
+    return Start(type, message, std::move(report), std::forward<Token>(token));
   }
 
   PublisherStats Stats() const;

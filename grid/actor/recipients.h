@@ -53,7 +53,6 @@
 #include "handlers/blocking_call.h"
 #include "handlers/call_meta.h"
 #include "handlers/completion.h"
-#include "handlers/internal/given.h"
 #include "handlers/parent_call.h"
 #include "handlers/typed.h"
 
@@ -115,16 +114,15 @@ class Recipients {
   // Fails with kNotFound, not sent, if there is no target and none can be expected
   // (CallPolicy::hand_over). Otherwise the error is that of the last attempt, and its text names the
   // target. A response that can't be decoded gives kInvalidArgument, executed.
-  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Call(const MessageType<Req, Resp>& type, Given&& request, Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given, Token> given(request);
+  template <typename Req, typename Resp, typename Token = asio::use_awaitable_t<>>
+  auto Call(const MessageType<Req, Resp>& type, const std::type_identity_t<Req>& request,
+            Token&& token = Token()) const {
     return internal::InitiateDecoded<Token, internal::RawResult>(
         token,
         [limits = type.limits()](const internal::RawResult& raw) {
           return raw.answer.ok() ? Decoded<Resp>(raw, limits) : raw.answer.status();
         },
-        &internal::StartCall, core_, Message<Resp>(type, *given));
+        &internal::StartCall, core_, Message<Resp>(type, request));
   }
 
   // Sends a message without a response to one target, or to all if the Routing chooses several.
@@ -135,15 +133,14 @@ class Recipients {
   // sent, for a Routing that chooses one target, and otherwise OK.
   //
   // With asio::detached, a failure is logged at a limited rate. An empty callback ignores it.
-  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Send(const MessageType<Req, Resp>& type, Given&& request, Token&& token = Token()) const {
+  template <typename Req, typename Resp, typename Token = asio::use_awaitable_t<>>
+  auto Send(const MessageType<Req, Resp>& type, const std::type_identity_t<Req>& request,
+            Token&& token = Token()) const {
     if constexpr (internal::kIsDetached<Token>) {
-      Send(type, std::forward<Given>(request), internal::FailureLogger{core_, type.name()});
+      Send(type, request, internal::FailureLogger{core_, type.name()});
     } else {
-      const internal::GivenValue<Req, Given, Token> given(request);
       return internal::Initiate<Token, absl::Status>(token, &internal::StartSend, core_,
-                                                     Message<NoPayload>(type, *given));
+                                                     Message<NoPayload>(type, request));
     }
   }
 
@@ -173,25 +170,23 @@ class Recipients {
   // holders of the same name get separate messages. Retries follow the policy. If the name has
   // moved, they go to its new holder; with Routing::OnePerNextSegment they go to another target of
   // the group, if there is one.
-  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>>
-  Gathering<Resp> Gather(const MessageType<Req, Resp>& type, Given&& request) const {
-    const internal::GivenValue<Req, Given> given(request);
-    return Gathering<Resp>(internal::StartGather(core_, Message<Resp>(type, *given)),
+  template <typename Req, typename Resp>
+  Gathering<Resp> Gather(const MessageType<Req, Resp>& type,
+                         const std::type_identity_t<Req>& request) const {
+    return Gathering<Resp>(internal::StartGather(core_, Message<Resp>(type, request)),
                            type.limits());
   }
   // The same, with all results together in a GatherResults<Resp>. If no target was asked, its
   // status() says why. Terminal cancellation completes it with the results so far.
-  template <typename Req, typename Resp, internal::GivenAs<Req> Given = internal::InBraces<Req>,
-            typename Token = asio::use_awaitable_t<>>
-  auto GatherAll(const MessageType<Req, Resp>& type, Given&& request,
+  template <typename Req, typename Resp, typename Token = asio::use_awaitable_t<>>
+  auto GatherAll(const MessageType<Req, Resp>& type, const std::type_identity_t<Req>& request,
                  Token&& token = Token()) const {
-    const internal::GivenValue<Req, Given, Token> given(request);
     return internal::InitiateDecoded<Token, internal::RawResults>(
         token,
         [limits = type.limits()](internal::RawResults raw) {
           return GatherResults<Resp>(std::move(raw), limits);
         },
-        &internal::StartGatherAll, core_, Message<Resp>(type, *given));
+        &internal::StartGatherAll, core_, Message<Resp>(type, request));
   }
 
  private:

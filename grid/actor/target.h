@@ -20,8 +20,7 @@ struct Target {
   // "shop/cart/7 at http://node1", as in errors.
   std::string ToString() const;
 
-  // clang-tidy 14 takes what <=> is compared with for a pointer.
-  friend auto operator<=>(const Target&, const Target&) = default;  // NOLINT(modernize-use-nullptr)
+  friend auto operator<=>(const Target&, const Target&) = default;
 };
 
 // What a member answers for a target that it does not have: kNotFound, kRejected. `view` is the

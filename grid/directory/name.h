@@ -11,8 +11,8 @@
 #ifndef GRID_GRID_DIRECTORY_NAME_H_
 #define GRID_GRID_DIRECTORY_NAME_H_
 
-#if __cplusplus <= 201703L
-#error "grid needs C++20: compile with -std=c++20"
+#if __cplusplus <= 202002L
+#error "grid needs C++23: compile with -std=c++23"
 #endif
 
 #include <compare>
@@ -50,7 +50,7 @@ class Path {
   // True when `name` is this path or lies below it.
   bool Contains(const Name& name) const;
 
-  friend auto operator<=>(const Path&, const Path&) = default;  // NOLINT(modernize-use-nullptr)
+  friend auto operator<=>(const Path&, const Path&) = default;
 
  private:
   explicit Path(std::string text) : text_(std::move(text)) {}
@@ -72,8 +72,7 @@ class Name {
   std::string_view kind() const { return Segment(1); }
   std::string_view key() const { return Segment(2); }
 
-  // clang-tidy 14 takes what <=> is compared with for a pointer.
-  friend auto operator<=>(const Name&, const Name&) = default;  // NOLINT(modernize-use-nullptr)
+  friend auto operator<=>(const Name&, const Name&) = default;
   template <typename H>
   friend H AbslHashValue(H state, const Name& name) {
     return H::combine(std::move(state), name.text_);

@@ -26,8 +26,7 @@ class CallGate {
   // One call inside the gate. It must be a local variable, and must not be held across a co_await.
   class Pass {
    public:
-    // Not inlined, because g++ 12 can mistake the thread's list of passes for a dangling pointer.
-    [[gnu::noinline]] explicit Pass(CallGate& gate);
+    explicit Pass(CallGate& gate);
     ~Pass();
     Pass(const Pass&) = delete;
     Pass& operator=(const Pass&) = delete;

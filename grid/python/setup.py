@@ -19,7 +19,7 @@ SOURCES = "CMakeLists.txt", "CMakePresets.json", "README.md", "grid", "handlers"
 TREE = ROOT / "build/wheel"
 # The preset has the flags of the other trees, so the compiler cache serves this one too.
 BUILD = """. tools/dev/jobs.sh && { [ ! -f build/env.sh ] || . build/env.sh; } &&
-cmake --preset release -B build/wheel -DGRID_BUILD_TESTS=OFF -DGRID_BUILD_BENCH=OFF -DGRID_LLD=OFF \
+cmake --preset release -B build/wheel -DGRID_BUILD_TESTS=OFF -DGRID_BUILD_BENCH=OFF -DCMAKE_LINKER_TYPE=DEFAULT \
   "-DGRID_PYTHON_PROGRAM=$1" && cmake --build build/wheel -j "$(grid_jobs library)" --target grid_python &&
 mkdir -p "${2%/*}" && strip -o "$2" build/wheel/python/grid/_native.abi3.so"""
 

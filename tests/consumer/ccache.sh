@@ -7,4 +7,4 @@ export CCACHE_BASEDIR="${source:?}" CMAKE_CXX_COMPILER_LAUNCHER="$ccache"
 
 # compile COMPILER ARGUMENT...: compiles one source to an object, through ccache if it is installed. ccache does
 # not cache a command that also links.
-compile() { ${ccache:+"$ccache"} "$@" -std=c++20 -c; }
+compile() { ${ccache:+"$ccache"} "$@" -std=c++23 -c; }

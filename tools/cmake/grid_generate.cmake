@@ -10,7 +10,7 @@
 #   ACTORS        an error for services that actors can't serve, which are those with streaming methods
 #
 # A file belongs to one target of a program; others link that target.
-cmake_policy(VERSION 3.25)
+cmake_policy(VERSION 4.4)
 
 function(grid_generate target)
   cmake_parse_arguments(PARSE_ARGV 1 arg "ACTORS" "" "IMPORT_DIRS")

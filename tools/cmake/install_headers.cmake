@@ -2,7 +2,7 @@
 #
 # The copies include each other by relative paths, such as "../serialization/buffer.h". The compiler looks
 # for those beside the including file first, so a user's own serialization/buffer.h cannot replace ours.
-cmake_policy(VERSION 3.25)
+cmake_policy(VERSION 4.4)
 
 # grid_listed_headers(<out> <source tree>)
 function(grid_listed_headers out tree)

@@ -34,7 +34,7 @@ macro(grid_package component section description)
   set(CPACK_DEBIAN_${name}_PACKAGE_SECTION ${section})
   set(CPACK_DEBIAN_${name}_DESCRIPTION "${description}")
 endmacro()
-grid_package(libgrid libs "RPC over one WebSocket per peer: shared library")
+grid_package(libgrid libs "RPC over one WebSocket per peer: shared library, for the runtime of GCC 16")
 grid_package(libgrid-dev libdevel "RPC over one WebSocket per peer: headers, libraries, documents")
 grid_package(grid-tools net "RPC over one WebSocket per peer: gridnode and gridctl")
 grid_package(protoc-gen-grid devel "RPC over one WebSocket per peer: interfaces from .proto files")
@@ -52,7 +52,8 @@ set(CPACK_DEBIAN_PYTHON3-GRID_PACKAGE_DEPENDS "python3 (>= 3.11), python3-msgpac
 set(CPACK_DEBIAN_PYTHON3-GRID_PACKAGE_CONTROL_EXTRA "${PROJECT_SOURCE_DIR}/grid/python/prerm")
 set(shlibs "${PROJECT_BINARY_DIR}/shlibs")
 file(CONFIGURE OUTPUT "${shlibs}" CONTENT "libgrid @PROJECT_VERSION@ libgrid (= @PROJECT_VERSION@)\n" @ONLY)
-set(CPACK_DEBIAN_LIBGRID_PACKAGE_CONTROL_EXTRA "${shlibs}")
+set(CPACK_DEBIAN_LIBGRID_PACKAGE_CONTROL_EXTRA "${shlibs}" "${CMAKE_CURRENT_LIST_DIR}/libgrid/postinst")
+set(CPACK_DEBIAN_LIBGRID_PACKAGE_RECOMMENDS "libstdc++6 (>= 16)")
 
 # libgrid-dev depends on the packages of the files that its headers include and gridConfig.cmake looks for.
 # dpkg knows their names, which differ between releases of Debian.

@@ -1,6 +1,12 @@
 # shellcheck shell=bash
 # To be sourced by the scripts that need packages of conda-forge.
 
+# The compiler and the libraries for a build without Debian's packages, except Boost. With conda-gcc-specs, the
+# compiler and its programs find the environment's libraries without an activation.
+# shellcheck disable=SC2034
+conda_build_packages=(gxx=16 binutils conda-gcc-specs "cmake>=4.4" ninja ccache pkg-config libabseil msgpack-cxx
+  zstd xxhash openssl libprotobuf zlib cli11 yaml-cpp libedit gtest gmock benchmark python msgpack-python pytest)
+
 # Prints the first client for conda-forge on the PATH, or fails.
 conda_client() { type -P micromamba || type -P mamba || type -P conda; }
 

@@ -25,7 +25,7 @@ grid_jobs() {
   case $1 in
     debug | clang) each=2500000 ;;
     library) each=3300000 ;;
-    core | quick | release) each=$grid_large_unit ;;
+    core | quick | ci | release) each=$grid_large_unit ;;
     *) each=4100000 ;;
   esac
   jobs=$(nproc)
@@ -68,7 +68,7 @@ grid_build() {
 # that no test passes with earlier code.
 grid_remove_outdated_programs() {
   case $1 in
-    core | quick) tree=$PWD/build/release ;;
+    core | quick | ci) tree=$PWD/build/release ;;
     *) tree=$PWD/build/$1 ;;
   esac
   shift

@@ -1,7 +1,7 @@
 # The toolchain file of tools/dev/setup_portable. It adapts the presets to packages other than Debian's.
 
 # lld may be missing, and other versions of the compiler and the libraries have other warnings.
-set(GRID_LLD OFF)
+set(CMAKE_LINKER_TYPE DEFAULT)
 set(GRID_WERROR OFF)
 
 # Cached, because a build may run CMake again from a shell without this variable.

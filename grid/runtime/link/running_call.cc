@@ -129,11 +129,8 @@ void RunningCall::StartOnLoop(std::unique_ptr<RunningCall> call) {
 asio::awaitable<void> RunningCall::RunCoroutine(std::unique_ptr<RunningCall> call) {
   absl::StatusOr<Buffer> result;
   try {
-    // In steps: g++ 12 destroys a temporary of a co_await expression twice.
-    Buffer payload = call->HandOver(std::move(call->payload_));
-    asio::awaitable<absl::StatusOr<Buffer>> running =
-        std::get<SingleCoroutine>(call->entry().function)(std::move(payload), call->context_);
-    result = co_await std::move(running);
+    result = co_await std::get<SingleCoroutine>(call->entry().function)(
+        call->HandOver(std::move(call->payload_)), call->context_);
   } catch (...) {
     result = internal::ExceptionError();
   }

@@ -6,7 +6,6 @@
 #include "bench/common/make_certificate.h"
 #include "grid/base/escape.h"
 #include "tests/live/tools_fixture.h"
-#include "tests/skipping.h"
 
 namespace grid::live {
 namespace {
@@ -129,7 +128,6 @@ TEST(Gridnode, ASettingsFileOfVersion1Starts_AndNoFileHarmsARunningNode) {
 }
 
 TEST(Gridnode, JwtsFromFlags) {
-  NeedJwts();
   const Names names;
   const TempDir dir;
   WriteFile(dir.File("secret"), "a secret\n");

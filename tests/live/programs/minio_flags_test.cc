@@ -1,6 +1,5 @@
 // What gridnode and gridctl offer for MinIO's servers, without those; tools/check minio has real ones.
 #include "tests/live/tools_fixture.h"
-#include "tests/skipping.h"
 
 namespace grid::live {
 namespace {
@@ -12,7 +11,6 @@ class MinioFlags : public ToolsTest {
  protected:
   Arguments NodeArguments() override {
     WriteFile(dir_.File("node"), "MINIO_ROOT_USER=admin\nMINIO_ROOT_PASSWORD=a long secret\n");
-    NeedJwts();
     return {"--local", names_.node, "--minio-credentials", dir_.File("node")};
   }
   Result CallWith(const std::string& credentials) {

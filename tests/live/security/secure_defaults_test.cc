@@ -14,7 +14,6 @@
 #include "grid/shared_listener.h"
 #include "tests/live/test_certificates.h"
 #include "tests/live/tools_fixture.h"
-#include "tests/skipping.h"
 
 namespace grid::live {
 namespace {
@@ -231,7 +230,6 @@ TEST_F(SecureDefaultsTest, AClientsCertificateDoesNotAdminister) {
 }
 
 TEST_F(SecureDefaultsTest, AClientsJwtDoesNotAdminister) {
-  NeedJwts();
   const Arguments secret = {"--jwt-secret-file", Saved("secret", "secret")};
   const auto node = StartNode(Arguments{"--local", names_.node} + secret);
   const std::string jwt =

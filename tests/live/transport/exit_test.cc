@@ -10,7 +10,6 @@
 #include "grid/transport/certificates.h"
 #include "handlers/single_handler.h"
 #include "tests/live/default_pair.h"
-#include "tests/skipping.h"
 
 namespace grid::live {
 namespace {
@@ -75,7 +74,6 @@ TEST_F(ExitDeathTest, TlsWorksDuringExit) {
 }
 
 TEST_F(ExitDeathTest, JwtWorksDuringExit) {
-  NeedJwts();
   EXPECT_EXIT(RunBeforeAndDuringExit<JwtWorks>(), ::testing::ExitedWithCode(0), "");
 }
 

@@ -9,7 +9,6 @@
 
 #include "grid/jwt_authenticator.h"
 #include "tests/scenario/scenario.h"
-#include "tests/skipping.h"
 
 namespace grid {
 namespace {
@@ -42,7 +41,6 @@ class AuthenticatorTest : public ScenarioTest {
 };
 
 TEST_F(AuthenticatorTest, FreshTokensAreMadeForEachConnection) {
-  NeedJwts();
   MakeNodes([this](int) { return Jwt("secret"); });
   ASSERT_TRUE(cluster().StartAll()) << cluster().LogText();
   for (int i = 0; i < 5; ++i) {
@@ -57,7 +55,6 @@ TEST_F(AuthenticatorTest, FreshTokensAreMadeForEachConnection) {
 }
 
 TEST_F(AuthenticatorTest, OtherSecret_IsRefusedAtTheUpgrade_AndTheLogSaysWhy) {
-  NeedJwts();
   MakeNodes([this](int node) { return Jwt(node == 0 ? "guess" : "secret"); });
   ASSERT_TRUE(cluster().Start(0).ok());
   ASSERT_TRUE(cluster().Start(1).ok());
@@ -72,7 +69,6 @@ TEST_F(AuthenticatorTest, OtherSecret_IsRefusedAtTheUpgrade_AndTheLogSaysWhy) {
 }
 
 TEST_F(AuthenticatorTest, TokenOfAnotherHost_IsRefusedAtConnect) {
-  NeedJwts();
   MakeNodes([this](int node) { return Jwt("secret", node == 0 ? "http://other:1" : ""); });
   ASSERT_TRUE(cluster().Start(0).ok());
   ASSERT_TRUE(cluster().Start(1).ok());

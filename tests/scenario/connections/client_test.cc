@@ -6,7 +6,6 @@
 #include "grid/authenticator.h"
 #include "grid/jwt_authenticator.h"
 #include "tests/scenario/scenario.h"
-#include "tests/skipping.h"
 
 namespace grid {
 namespace {
@@ -221,7 +220,6 @@ TEST_F(ClientTest, ClockAndTokenAreCheckedInThatOrder) {
 
 // A token that names its bearer is good for that name alone.
 TEST_F(ClientTest, ATokenLimitsTheNames) {
-  NeedJwts();
   for (const std::string& subject : {std::string(kName), std::string("somebody@else")}) {
     StartBoth(Options([&](int node, ManagerOptions& options) {
       JwtOptions jwt;

@@ -2,7 +2,6 @@
 #include "grid/authenticator.h"
 #include "grid/jwt_authenticator.h"
 #include "tests/scenario/scenario.h"
-#include "tests/skipping.h"
 
 namespace grid {
 namespace {
@@ -73,7 +72,6 @@ TEST_F(IdentityTest, ATokenForClientsAloneWouldProtectNothing) {
 }
 
 TEST_F(IdentityTest, AJwtProvesItsSubject_AndOneFromAnotherClockIsLogged) {
-  NeedJwts();
   const auto jwt = [](ManagerOptions& options) {
     options.authenticator = *MakeJwtAuthenticator({.secrets = {"s"}, .clock = options.clock});
   };

@@ -9,7 +9,6 @@
 #include "grid/jwt_authenticator.h"
 #include "handlers/single_handler.h"
 #include "tests/scenario/scenario.h"
-#include "tests/skipping.h"
 #include "tests/unit/auth/temp_file.h"
 
 namespace grid {
@@ -54,7 +53,6 @@ class RevocationTest : public ScenarioTest {
 
 TEST_F(RevocationTest, ARotationByTheManualFailsNoCall_AndEndsNoStream) {
   for (const bool jwt : {false, true}) {
-    if (jwt) NeedJwts();
     cluster_.reset();
     for (testing::TempFile& file : tokens_) file.Replace("old");
     Start(false, [&](int node, ManagerOptions& options) {
@@ -98,7 +96,6 @@ TEST_F(RevocationTest, RetiringTheLastTokenOfClientsEndsTheirConnections) {
 }
 
 TEST_F(RevocationTest, AnExpiredJwtIsNoRevocation) {
-  NeedJwts();
   Start(false, [&](int node, ManagerOptions& options) {
     options.authenticator = *MakeJwtAuthenticator(
         {.secret_file = tokens_[node].path(), .lifetime = seconds(5), .clock = options.clock});

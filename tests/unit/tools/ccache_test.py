@@ -11,7 +11,7 @@ from outside_program import need_program
 
 SETTINGS = pathlib.Path(__file__).resolve().parents[3] / "tools/cmake/compiler.cmake"
 PROJECT = f"""
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(cached CXX)
 set(GRID_CCACHE ON)
 include("{SETTINGS}")

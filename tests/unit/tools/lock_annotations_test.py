@@ -38,9 +38,10 @@ class LockAnnotationsTest(unittest.TestCase):
     def test_exactly_the_wrong_functions_are_reported(self):
         bodies = RIGHT + WRONG
         text = SOURCE + "".join(f"#line {100 + i}\nvoid F{i}() {{ {body} }}\n" for i, body in enumerate(bodies))
-        need_program(self, "clang++")
-        done = subprocess.run(["clang++", "-std=c++20", "-fsyntax-only", "-Wthread-safety", "-include", ANNOTATIONS,
-                               "-x", "c++", "-"], input=text, capture_output=True, text=True, check=False)
+        need_program(self, "clang++-22")
+        library = subprocess.check_output([pathlib.Path(ANNOTATIONS).with_name("clang_flag")], text=True).strip()
+        done = subprocess.run(["clang++-22", library, "-std=c++23", "-fsyntax-only", "-Wthread-safety", "-include",
+                               ANNOTATIONS, "-x", "c++", "-"], input=text, capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertEqual([body for i, body in enumerate(bodies) if f"<stdin>:{100 + i}:" in done.stderr], WRONG)
 

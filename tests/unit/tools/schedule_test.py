@@ -9,7 +9,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 # A source is a shell script that runs when it is "compiled". The program is the file NAME.run.
 PROJECT = """
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 set(CMAKE_CXX_COMPILER_ID_RUN ON)
 set(CMAKE_CXX_COMPILER_FORCED ON)
 project(small CXX)

@@ -9,8 +9,8 @@ import shutil
 import subprocess
 from collections.abc import Callable, Collection
 
-COMMIT = "b72e715e"
-VERSION = "0.11.0"
+COMMIT = "b6e049e8"
+VERSION = "0.12.0"
 
 
 def build_tree(folder: pathlib.Path) -> pathlib.Path:
@@ -66,6 +66,8 @@ def build(root: pathlib.Path, folder: pathlib.Path, programs: Collection[str], j
     # The export lacks what tools/setup has unpacked.
     if (root / ".deps").exists() and not (source / ".deps").is_symlink():
         (source / ".deps").symlink_to(root / ".deps")
+    # The release predates GCC 16, which has new warnings, and its preset asks for a linker that may be missing.
     return (run("cmake", "-S", str(source), "--preset", "release", "-B", str(tree), "-DGRID_BUILD_TESTS=OFF",
-                "-DGRID_TEST_INSTALL=OFF", "-DGRID_INSTALL=OFF", "--log-level=WARNING")
+                "-DGRID_TEST_INSTALL=OFF", "-DGRID_INSTALL=OFF", "-DGRID_WERROR=OFF", "-DGRID_LLD=OFF",
+                "-DCMAKE_CXX_FLAGS=-D_GLIBCXX_CISO646", "--no-warn-unused-cli", "--log-level=WARNING")
             and run("cmake", "--build", str(tree), "-j", jobs, "--target", *sorted(programs), "--", "-k", "0"))

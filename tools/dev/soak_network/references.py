@@ -14,8 +14,8 @@ from programs import ROOT, build_commit
 from run_results import Result, Results, combine
 from workloads import Workload
 
-# Release 0.11.0.
-RELEASES = ["b72e715e"]
+# Release 0.12.0.
+RELEASES = ["b6e049e8"]
 # A class near its timeout can succeed once by luck. A miss counts only against so many runs of a release.
 CONFIRMING_RUNS = 3
 

@@ -60,8 +60,7 @@ void StartWait(const std::shared_ptr<IsolatedProcess>& process, BeginFunction be
 }
 
 // Waits for what `begin` starts on the process's thread. Cancelled, it ends without that thread,
-// which may be the one that waits for the actor's end: with kCancelled, after `cancel`. The
-// functions have names where it is called: g++ 12 destroys temporaries of a co_await twice.
+// which may be the one that waits for the actor's end: with kCancelled, after `cancel`.
 asio::awaitable<absl::Status> WaitFor(std::shared_ptr<IsolatedProcess> process, BeginFunction begin,
                                       std::function<void()> cancel) {
   return Initiate<const asio::use_awaitable_t<>, absl::Status>(
@@ -110,8 +109,8 @@ class IsolatedActor final : public Actor {
                                                    Completion<absl::Status> completion) mutable {
       process.Start(std::move(start), std::move(lease), std::move(stop), std::move(completion));
     };
-    std::function<void()> kill = [process = process_] { process->Kill(); };
-    absl::Status started = co_await WaitFor(process_, std::move(begin), std::move(kill));
+    absl::Status started =
+        co_await WaitFor(process_, std::move(begin), [process = process_] { process->Kill(); });
     if (started.ok() && process_->has_stop_hook()) {
       BeforeStop([this](ActorContext&) { return EndProcess(); });
       ReportDeathTo(context.cell_.weak_from_this());
@@ -139,8 +138,8 @@ class IsolatedActor final : public Actor {
       process.Stop();
       process.WaitEnd(std::move(completion));
     };
-    std::function<void()> kill = [process = process_] { process->Kill(); };
-    const absl::Status ended = co_await WaitFor(process_, std::move(begin), std::move(kill));
+    const absl::Status ended =
+        co_await WaitFor(process_, std::move(begin), [process = process_] { process->Kill(); });
     if (!ended.ok()) co_return ended;
     co_return process_->hook_error();
   }
@@ -148,8 +147,8 @@ class IsolatedActor final : public Actor {
     BeginFunction begin = [](IsolatedProcess& process, Completion<absl::Status> completion) {
       process.WaitEnd(std::move(completion));
     };
-    std::function<void()> kill = [process = process_] { process->Kill(); };
-    const absl::Status death = co_await WaitFor(process_, std::move(begin), std::move(kill));
+    const absl::Status death =
+        co_await WaitFor(process_, std::move(begin), [process = process_] { process->Kill(); });
     // The actor's end or restart, as its Kind says.
     if (!death.ok()) throw std::runtime_error(std::string(death.message()));
     co_return absl::OkStatus();

@@ -1,7 +1,5 @@
-// Requests in braces, in the places where their callers write them. AddressSanitizer sees whether
+// Requests in each form, in the places where their callers write them. AddressSanitizer sees whether
 // each is destroyed once.
-#include "handlers/internal/given.h"
-
 #include <gtest/gtest.h>
 
 #include <boost/asio/co_spawn.hpp>
@@ -15,7 +13,7 @@
 
 #include "handlers/single_handler.h"
 
-namespace grid::given_test {
+namespace grid::call_arguments_test {
 namespace {
 
 constexpr char kLong[] = "a text that is too long for the string itself";
@@ -50,7 +48,7 @@ class Mirror final : public Requester {
   const std::shared_ptr<BufferPool> pool_ = BufferPool::Create();
 };
 
-class GivenTest : public ::testing::Test {
+class CallArgumentsTest : public ::testing::Test {
  public:
   void Run(asio::awaitable<void> coroutine) {
     asio::co_spawn(io_, std::move(coroutine), asio::detached);
@@ -71,9 +69,9 @@ class GivenTest : public ::testing::Test {
   int answers_ = 0;
 };
 
-TEST_F(GivenTest, InBraces_InsideCoAwait) {
+TEST_F(CallArgumentsTest, InBraces_InsideCoAwait) {
   const std::string variable = kLong;
-  Run([](GivenTest* test, Mirror& to, const std::string& name) -> asio::awaitable<void> {
+  Run([](CallArgumentsTest* test, Mirror& to, const std::string& name) -> asio::awaitable<void> {
     test->Expect(co_await kAsk.Call(to, {.name = kLong}), kLong, "");
     test->Expect(co_await kAsk.Call(to, {.name = "short", .inner = {.text = kLong}}), "short",
                  kLong);
@@ -85,8 +83,8 @@ TEST_F(GivenTest, InBraces_InsideCoAwait) {
   EXPECT_EQ(variable, kLong);
 }
 
-TEST_F(GivenTest, Otherwise) {
-  Run([](GivenTest* test, Mirror& to) -> asio::awaitable<void> {
+TEST_F(CallArgumentsTest, Otherwise) {
+  Run([](CallArgumentsTest* test, Mirror& to) -> asio::awaitable<void> {
     auto later = kAsk.Call(to, {.name = kLong});
     test->Expect(co_await std::move(later), kLong, "");
     const Question named{.name = kLong};
@@ -96,8 +94,34 @@ TEST_F(GivenTest, Otherwise) {
     test->Expect(co_await kAsk.Call(to, std::move(moved)), kLong, "");
     const auto make = [] { return Question{.name = kLong}; };
     test->Expect(co_await kAsk.Call(to, make()), kLong, "");
+    test->Expect(co_await kAsk.Call(to, Question{.name = kLong}), kLong, "");
+    test->Expect(co_await kAsk.Call(to, {.inner = Inner{.text = kLong}}), "", kLong);
   }(this, mirror_));
-  EXPECT_EQ(answers_, 5);
+  EXPECT_EQ(answers_, 7);
+}
+
+// Counts the copies of the request that it is a part of.
+struct Counted {
+  Counted(const char* from = "") : text(from) {}  // NOLINT(google-explicit-constructor)
+  Counted(Counted&&) = default;
+  Counted(const Counted& other) : text(other.text) { ++copies; }
+  static inline int copies = 0;
+  std::string text;
+  MSGPACK_DEFINE_MAP(text);
+};
+constexpr SingleHandler<Counted, Inner> kCounted{HandlerId{11}};
+
+TEST_F(CallArgumentsTest, BracedConvertedAndNamedRequestsAreNotCopied) {
+  std::vector<absl::StatusOr<Inner>> answers;
+  Run([](Mirror& to, auto& out) -> asio::awaitable<void> {
+    const Counted named(kLong);
+    out.push_back(co_await kCounted.Call(to, named));
+    out.push_back(co_await kCounted.Call(to, {kLong}));
+    out.push_back(co_await kCounted.Call(to, kLong));
+  }(mirror_, answers));
+  ASSERT_EQ(answers.size(), 3u);
+  for (const auto& answer : answers) EXPECT_EQ(answer.value_or(Inner()).text, kLong);
+  EXPECT_EQ(Counted::copies, 0);
 }
 
 struct Linked {
@@ -110,7 +134,7 @@ struct Linked {
 };
 constexpr SingleHandler<Linked, Linked> kLinked{HandlerId{10}};
 
-TEST_F(GivenTest, ListsAndTrees_InBraces_GivenOrLeftOut) {
+TEST_F(CallArgumentsTest, ListsAndTrees_InBraces_GivenOrLeftOut) {
   const Linked full{{{"a", 1}, {kLong, 2}}, {{1, kLong}}, {"a", "b", kLong}, {3, 2, 1}};
   std::vector<absl::StatusOr<Linked>> answers;
   Run([](Mirror& to, const Linked& all, auto& out) -> asio::awaitable<void> {
@@ -124,36 +148,5 @@ TEST_F(GivenTest, ListsAndTrees_InBraces_GivenOrLeftOut) {
   EXPECT_EQ(answers[1].value_or(Linked()), Linked{.list = full.list});
 }
 
-struct Plan {
-  std::string name;
-  std::map<std::string, std::string> tags;
-};
-struct Taker {
-  template <internal::GivenAs<Plan> Given = internal::InBraces<Plan>,
-            typename Token = asio::use_awaitable_t<>>
-  auto Take(Given&& plan, Token&& token = Token()) {
-    internal::GivenValue<Plan, Given, Token> given(plan);
-    plans.push_back(given.Take());
-    return asio::async_initiate<Token, void()>([](auto done) { std::move(done)(); }, token);
-  }
-  std::vector<Plan> plans = {};
-};
-
-TEST_F(GivenTest, TakenOutOfBraces) {
-  Taker taker;
-  const std::map<std::string, std::string> tags = {{"a", kLong}, {"b", kLong}};
-  Run([](Taker& to, const std::map<std::string, std::string>& all) -> asio::awaitable<void> {
-    co_await to.Take({.name = kLong, .tags = all});
-    co_await to.Take({.name = kLong, .tags = {}});
-    Plan plan{.name = kLong, .tags = all};
-    co_await to.Take(std::move(plan));
-  }(taker, tags));
-  ASSERT_EQ(taker.plans.size(), 3U);
-  for (const Plan& plan : taker.plans) EXPECT_EQ(plan.name, kLong);
-  EXPECT_EQ(taker.plans[0].tags, tags);
-  EXPECT_TRUE(taker.plans[1].tags.empty());
-  EXPECT_EQ(taker.plans[2].tags, tags);
-}
-
 }  // namespace
-}  // namespace grid::given_test
+}  // namespace grid::call_arguments_test
