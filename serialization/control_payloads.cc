@@ -8,6 +8,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/strings/escaping.h"
+#include "serialization/internal/big_endian.h"
 #include "serialization/internal/msgpack_cursor.h"
 
 namespace grid {
@@ -93,9 +94,7 @@ uint8_t* WriteMapHeader(unsigned count, uint8_t* p) {
   if (count <= 15) return internal::WriteFixMap(count, p);
   constexpr uint8_t kMap16 = 0xde;
   *p++ = kMap16;
-  *p++ = static_cast<uint8_t>(count >> 8);
-  *p++ = static_cast<uint8_t>(count);
-  return p;
+  return internal::StoreBig<uint16_t>(count, p);
 }
 
 unsigned FeaturesIn(const Extensions& extensions) {

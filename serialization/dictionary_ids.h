@@ -17,7 +17,7 @@ class DictionaryIds {
   size_t size() const { return size_; }
   const uint32_t* begin() const { return ids_.data(); }
   const uint32_t* end() const { return ids_.data() + size_; }
-  bool contains(uint32_t id) const { return std::find(begin(), end(), id) != end(); }
+  bool contains(uint32_t id) const { return std::ranges::contains(*this, id); }
 
   // False if `id` is in the set already, is 0 (not a valid id), or the set has kMax ids.
   bool Add(uint32_t id) {

@@ -5,6 +5,7 @@
 #include <limits>
 
 #include "serialization/checksum.h"
+#include "serialization/internal/big_endian.h"
 #include "serialization/internal/msgpack_cursor.h"
 
 namespace grid {
@@ -113,9 +114,9 @@ template <typename T>
     return true;
   };
   if (*p < 0x80) return take(*p, 1);
-  if (sizeof(T) >= 8 && *p == 0xcf) return take(internal::LoadBig64(p + 1), 9);
-  if (sizeof(T) >= 2 && *p == 0xcd) return take(internal::LoadBig16(p + 1), 3);
-  if (sizeof(T) >= 4 && *p == 0xce) return take(internal::LoadBig32(p + 1), 5);
+  if (sizeof(T) >= 8 && *p == 0xcf) return take(internal::LoadBig<uint64_t>(p + 1), 9);
+  if (sizeof(T) >= 2 && *p == 0xcd) return take(internal::LoadBig<uint16_t>(p + 1), 3);
+  if (sizeof(T) >= 4 && *p == 0xce) return take(internal::LoadBig<uint32_t>(p + 1), 5);
   return *p == 0xcc && take(p[1], 2);
 }
 
@@ -133,7 +134,7 @@ BytesView ReadUsualArray(BytesView bytes, Message* message) {
     return {};
   }
   message->handler = handler;
-  const size_t size = *p == 0xc4 ? p[1] : internal::LoadBig16(p + 1);
+  const size_t size = *p == 0xc4 ? p[1] : internal::LoadBig<uint16_t>(p + 1);
   const BytesView behind(p + (*p == 0xc4 ? 2 : 3), bytes.data() + bytes.size());
   return size <= behind.size() ? behind.first(size) : BytesView();
 }
@@ -281,7 +282,8 @@ DecodeError DecodeMessage(BytesView bytes, Message* message, BytesView* rest) {
 
 uint64_t PeekMuxId(BytesView bytes) {
   if (bytes.empty() || bytes[0] != kArrayOf7) return 0;
-  if (bytes.size() >= 10 && bytes[1] == 0xcf) return internal::LoadBig64(&bytes[2]);  // as ours are
+  if (bytes.size() >= 10 && bytes[1] == 0xcf)
+    return internal::LoadBig<uint64_t>(&bytes[2]);  // as ours are
   uint64_t id = 0;
   MsgpackReader in(bytes.subspan(1));
   return in.ReadUint(std::numeric_limits<uint64_t>::max(), &id) == MsgpackError::kOk ? id : 0;

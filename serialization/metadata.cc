@@ -4,6 +4,7 @@
 #include <array>
 
 #include "absl/strings/str_cat.h"
+#include "serialization/internal/big_endian.h"
 #include "serialization/internal/msgpack_cursor.h"
 
 namespace grid {
@@ -56,7 +57,7 @@ absl::StatusOr<MetadataView> MetadataView::Parse(BytesView bytes) {
     Entry entry;
     if (!ReadEntry(in, &entry))
       return WrongMetadata("a key or a value is not a string, or is truncated");
-    const bool known = std::find(keys.begin(), keys.end(), entry.key) != keys.end();
+    const bool known = std::ranges::contains(keys, entry.key);
     text_bytes += entry.key.size() + entry.value.size();
     if (absl::Status status = CheckEntry(entry.key, known, i, text_bytes); !status.ok())
       return status;
@@ -68,7 +69,7 @@ absl::StatusOr<MetadataView> MetadataView::Parse(BytesView bytes) {
 
 size_t MetadataView::size() const {
   if (empty()) return 0;
-  return bytes_[0] == kMap16 ? internal::LoadBig16(&bytes_[1]) : bytes_[0] & 15u;
+  return bytes_[0] == kMap16 ? internal::LoadBig<uint16_t>(&bytes_[1]) : bytes_[0] & 15u;
 }
 
 MetadataView::Iterator MetadataView::begin() const {

@@ -5,6 +5,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "serialization/internal/big_endian.h"
 
 namespace grid {
 namespace {
@@ -68,7 +69,7 @@ absl::StatusOr<TraceContext> TraceContext::Parse(std::string_view text) {
   }
   uint8_t parent[8] = {};
   const bool is_hex = ReadHex(text.substr(kParentId, 16), parent);
-  for (const uint8_t byte : parent) trace.parent_id_ = trace.parent_id_ << 8 | byte;
+  trace.parent_id_ = internal::LoadBig<uint64_t>(parent);
   if (!is_hex || trace.parent_id_ == 0) {
     return WrongTrace("the parent id is not 16 digits of lower-case hex, not all 0");
   }

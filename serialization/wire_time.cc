@@ -3,6 +3,7 @@
 #include <limits>
 
 #include "serialization/bytes.h"
+#include "serialization/internal/big_endian.h"
 
 namespace grid::internal {
 namespace {
@@ -48,21 +49,22 @@ uint8_t* WriteLongHeader(int8_t type, uint8_t* p) {
 }  // namespace
 
 uint8_t* WriteGoTime(const WireTime& time, uint8_t* p) {
-  p = StoreBig64(static_cast<uint64_t>(time.seconds), WriteLongHeader(kGoTimeExt, p));
-  return StoreBig32(static_cast<uint32_t>(time.nanoseconds), p);
+  p = StoreBig<uint64_t>(time.seconds, WriteLongHeader(kGoTimeExt, p));
+  return StoreBig<uint32_t>(time.nanoseconds, p);
 }
 
 uint8_t* WriteTimestamp(const WireTime& time, uint8_t* p) {
   const auto seconds = static_cast<uint64_t>(time.seconds);
   const auto nanoseconds = static_cast<uint32_t>(time.nanoseconds);
   if (seconds >> 34 != 0) {  // negative, or after the year 2514
-    return StoreBig64(seconds, StoreBig32(nanoseconds, WriteLongHeader(kTimestampExt, p)));
+    return StoreBig<uint64_t>(seconds,
+                              StoreBig<uint32_t>(nanoseconds, WriteLongHeader(kTimestampExt, p)));
   }
   const bool is_short = nanoseconds == 0 && seconds <= std::numeric_limits<uint32_t>::max();
   *p++ = is_short ? 0xd6 : 0xd7;  // ext of 4 bytes, of 8
   *p++ = static_cast<uint8_t>(kTimestampExt);
-  return is_short ? StoreBig32(static_cast<uint32_t>(seconds), p)
-                  : StoreBig64(uint64_t{nanoseconds} << 34 | seconds, p);
+  return is_short ? StoreBig<uint32_t>(seconds, p)
+                  : StoreBig<uint64_t>(uint64_t{nanoseconds} << 34 | seconds, p);
 }
 
 MsgpackError ReadTime(MsgpackReader& in, WireTime* time) {
@@ -73,20 +75,20 @@ MsgpackError ReadTime(MsgpackReader& in, WireTime* time) {
   const uint8_t* p = data.data();
   if (type == kGoTimeExt) {
     if (data.size() != kLongTimeSize) return MsgpackError::kWrongLength;
-    return MakeTime(static_cast<int64_t>(LoadBig64(p)), static_cast<int32_t>(LoadBig32(p + 8)),
-                    time);
+    return MakeTime(static_cast<int64_t>(LoadBig<uint64_t>(p)),
+                    static_cast<int32_t>(LoadBig<uint32_t>(p + 8)), time);
   }
   if (type != kTimestampExt) return MsgpackError::kWrongType;
   switch (data.size()) {
     case 4:
-      return MakeTime(LoadBig32(p), 0, time);
+      return MakeTime(LoadBig<uint32_t>(p), 0, time);
     case 8: {  // 30 bits of nanoseconds, 34 of seconds
-      const uint64_t packed = LoadBig64(p);
+      const uint64_t packed = LoadBig<uint64_t>(p);
       return MakeTime(static_cast<int64_t>(packed & 0x3ffffffff),
                       static_cast<int64_t>(packed >> 34), time);
     }
     case kLongTimeSize:
-      return MakeTime(static_cast<int64_t>(LoadBig64(p + 4)), LoadBig32(p), time);
+      return MakeTime(static_cast<int64_t>(LoadBig<uint64_t>(p + 4)), LoadBig<uint32_t>(p), time);
     default:
       return MsgpackError::kWrongLength;
   }

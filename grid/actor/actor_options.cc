@@ -43,8 +43,7 @@ absl::Status ActorOptions::Check() const {
     return OutOfRange("ActorOptions::stop_timeout", "1 ms to 49 days");
   }
   for (const std::string& caller : trusted_callers) {
-    if (caller.empty() ||
-        (caller.find(',') != std::string::npos && !internal::IsSubjectForm(caller))) {
+    if (caller.empty() || (caller.contains(',') && !internal::IsSubjectForm(caller))) {
       return OutOfRange("ActorOptions::trusted_callers",
                         "subjects, or names without commas, none of them empty");
     }

@@ -14,7 +14,6 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/admin/console_page.h"
@@ -257,7 +256,7 @@ Page Console::NamesPage(const std::string& search) const {
   std::vector<Entry> first;
   size_t matches = 0;
   for (const Entry& entry : names_.entries) {
-    if (!absl::StrContains(absl::AsciiStrToLower(entry.name.text()), search)) continue;
+    if (!absl::AsciiStrToLower(entry.name.text()).contains(search)) continue;
     if (++matches <= kMostNames) first.push_back(entry);
   }
   return Json({{"names", EntriesToJson(first)},

@@ -143,7 +143,7 @@ absl::Status CheckPluginBytes(const fs::path& path, std::string_view bytes) {
 absl::Status CheckPluginMessages(const fs::path& path, std::string_view bytes) {
   constexpr std::string_view kMangledNamespace = "6google8protobuf";
   const auto segments = ElfSegments(bytes);
-  const bool may_register = bytes.find(kMangledNamespace) != std::string::npos ||
+  const bool may_register = bytes.contains(kMangledNamespace) ||
                             (segments.has_value() && NeedsNewLibrary(bytes, *segments));
   const auto conflict = may_register ? internal::FindProtobufConflict(path) : std::nullopt;
   if (!conflict.has_value()) return absl::OkStatus();
@@ -441,7 +441,7 @@ absl::Status LoadNewPlugins(Node& node, const std::string& folder,
   const absl::StatusOr<std::vector<std::string>> found = FindPlugins(folder);
   if (!found.ok()) return found.status();
   for (const std::string& path : *found) {
-    if (std::find(loaded->begin(), loaded->end(), path) != loaded->end()) continue;
+    if (std::ranges::contains(*loaded, path)) continue;
     const absl::StatusOr<const internal::PluginFile*> file = OpenPlugin(path);
     if (!file.ok()) return file.status();
     if (!IsAtItsPath(**file)) {

@@ -118,8 +118,7 @@ std::vector<sock_filter> PluginTrialFilter(bool end_at_held_lock) {
 // Returns the end of the child's output, once it has loaded the plugin or died, or the time is over.
 std::string ReadPluginTrial(int input, std::chrono::steady_clock::time_point deadline) {
   std::string output;
-  while (std::chrono::steady_clock::now() < deadline &&
-         output.find(kPluginTrialLoaded) == std::string::npos) {
+  while (std::chrono::steady_clock::now() < deadline && !output.contains(kPluginTrialLoaded)) {
     pollfd readable = {.fd = input, .events = POLLIN, .revents = 0};
     if (poll(&readable, 1, /*timeout=*/100) <= 0) continue;
     char bytes[4096];
@@ -173,7 +172,7 @@ std::optional<std::string> FindProtobufConflict(const std::string& path) {
     int status = SIGSYS;    // stays if the host ignores SIGCHLD
     while (waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
 
-    if (output.find(kPluginTrialLoaded) != std::string::npos) return std::nullopt;
+    if (output.contains(kPluginTrialLoaded)) return std::nullopt;
     std::optional<std::string> conflict = ProtobufConflictIn(output);
     if (conflict || !may_retry || !WIFSIGNALED(status) || WTERMSIG(status) != SIGSYS)
       return conflict;

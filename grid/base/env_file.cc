@@ -68,7 +68,7 @@ EnvFile::Settings EnvFile::settings() const {
 
 absl::Status EnvFile::Set(const std::string& name, const std::string& value) {
   const bool needs_quotes = value.find_first_of(" \t\"'") != std::string::npos;
-  const char* const quote = !needs_quotes ? "" : absl::StrContains(value, "'") ? "\"" : "'";
+  const char* const quote = !needs_quotes ? "" : value.contains("'") ? "\"" : "'";
   const std::string written = absl::StrCat(quote, value, quote);
   if (value.find_first_of("\r\n") != std::string::npos || ValueIn(written) != value) {
     return absl::InvalidArgumentError(

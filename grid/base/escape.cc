@@ -74,7 +74,7 @@ std::string Escaped(std::string_view text, std::string_view keep) {
   while (!text.empty()) {
     const Character first = FirstOf(text);
     const std::string_view bytes = text.substr(0, first.bytes);
-    if (first.valid && (!IsControl(first.code) || keep.find(text[0]) != std::string_view::npos)) {
+    if (first.valid && (!IsControl(first.code) || keep.contains(text[0]))) {
       out += bytes;
     } else {
       for (const char byte : bytes) AppendEscaped(byte, &out);
@@ -106,8 +106,7 @@ std::string PercentEncoded(std::string_view text, std::string_view keep) {
   std::string encoded;
   for (const char c : text) {
     const auto byte = static_cast<unsigned char>(c);
-    if (absl::ascii_isalnum(byte) || kUnreserved.find(c) != std::string_view::npos ||
-        keep.find(c) != std::string_view::npos) {
+    if (absl::ascii_isalnum(byte) || kUnreserved.contains(c) || keep.contains(c)) {
       encoded += c;
     } else {
       absl::StrAppendFormat(&encoded, "%%%02X", byte);

@@ -36,7 +36,7 @@ std::optional<uint16_t> ParsePort(std::string_view digits) {
 bool IsName(std::string_view text) {
   return std::all_of(text.begin(), text.end(), [](char c) {
     return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
-           std::string_view("-._~!$&'()*+,;=").find(c) != std::string_view::npos;
+           std::string_view("-._~!$&'()*+,;=").contains(c);
   });
 }
 
@@ -52,8 +52,7 @@ std::optional<std::string> ReadIpv6(std::string_view text) {
   if (zoned && (zone.empty() || !IsName(zone))) return std::nullopt;
   in6_addr parsed;
   char written[INET6_ADDRSTRLEN];
-  if (address.find('\0') != std::string::npos ||
-      inet_pton(AF_INET6, address.c_str(), &parsed) != 1 ||
+  if (address.contains('\0') || inet_pton(AF_INET6, address.c_str(), &parsed) != 1 ||
       inet_ntop(AF_INET6, &parsed, written, sizeof(written)) == nullptr) {
     return std::nullopt;
   }
@@ -86,9 +85,8 @@ std::optional<std::string_view> UnixPathOf(std::string_view text) {
 
 absl::StatusOr<HostUrl> ParseHostUrl(std::string_view text) {
   if (const auto path = UnixPathOf(text)) return UnixUrl(text, *path);
-  if (text.find("${") != std::string_view::npos)
-    return Bad(text, "variables are not expanded here");
-  if (text.find(',') != std::string_view::npos)
+  if (text.contains("${")) return Bad(text, "variables are not expanded here");
+  if (text.contains(','))
     return Bad(text,
                "expected one host without a comma; where several are allowed, repeat the flag or "
                "use a list");
@@ -104,8 +102,7 @@ absl::StatusOr<HostUrl> ParseHostUrl(std::string_view text) {
     return Bad(text, "the scheme is neither http nor https");
   }
   std::string_view host = text.substr(slashes + 3);
-  if (host.find('@') != std::string_view::npos)
-    return Bad(text, "a user name does not belong here");
+  if (host.contains('@')) return Bad(text, "a user name does not belong here");
   const size_t end = std::min(host.find_first_of("/?#"), host.size());
   if (end != host.size() && host.substr(end) != "/") {
     return Bad(text,
@@ -146,8 +143,8 @@ absl::StatusOr<HostUrl> ParseHostUrl(std::string_view text) {
 
 absl::StatusOr<std::string> HostName(std::string_view text, std::string_view scheme) {
   std::string whole(text);
-  if (text.find("://") == std::string_view::npos && !UnixPathOf(text).has_value()) {
-    if (text.find(':') == std::string_view::npos) {
+  if (!text.contains("://") && !UnixPathOf(text).has_value()) {
+    if (!text.contains(':')) {
       return Bad(text, "neither http(s)://HOST[:PORT] nor HOST:PORT");
     }
     whole = absl::StrCat(internal::Piece(scheme), "://", whole);
@@ -172,14 +169,14 @@ absl::StatusOr<ListenAddress> ParseListenAddress(std::string_view text) {
   const std::optional<uint16_t> port = ParsePort(text.substr(colon + 1));
   if (!port.has_value()) return bad("the port is not in 0..65535");
   std::string_view host = text.substr(0, colon);
-  if (host.find('@') != std::string_view::npos) return bad("a user name does not belong here");
+  if (host.contains('@')) return bad("a user name does not belong here");
   if (!host.empty() && host.front() == '[') {
     if (host.size() < 3 || host.back() != ']') return bad("unbalanced brackets");
     const std::optional<std::string> address = ReadIpv6(host.substr(1, host.size() - 2));
     if (!address.has_value()) return bad("not an IPv6 address");
     return ListenAddress{*address, *port};
   }
-  if (host.find(':') != std::string_view::npos) {
+  if (host.contains(':')) {
     return bad(host.find("://") != host.npos ? "leave out the scheme"
                                              : "an IPv6 address needs brackets");
   }
@@ -202,7 +199,7 @@ absl::StatusOr<std::string> ListenAddressOf(std::string_view name) {
   const absl::StatusOr<HostUrl> url = ParseHostUrl(name);
   if (!url.ok()) return url.status();
   if (!url->unix_path.empty()) return url->name;
-  const bool v6 = url->host.find(':') != std::string::npos;
+  const bool v6 = url->host.contains(':');
   return v6 ? absl::StrCat("[", url->host, "]:", url->port)
             : absl::StrCat(url->host, ":", url->port);
 }

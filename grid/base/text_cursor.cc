@@ -17,7 +17,7 @@ constexpr std::string_view kHex = "0123456789abcdef";
 
 bool IsWordByte(char c) {
   return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
-         std::string_view("._-/:+").find(c) != std::string_view::npos;
+         std::string_view("._-/:+").contains(c);
 }
 
 }  // namespace

@@ -17,7 +17,7 @@ absl::Status OptionOutOfRange(const char* field, const char* range) {
 
 absl::Status DirectoryOptions::Check() const {
   if (io == nullptr) return OptionOutOfRange("io", "set");
-  if (member.empty() || member.size() > 255 || member.find(' ') != std::string::npos) {
+  if (member.empty() || member.size() > 255 || member.contains(' ')) {
     return OptionOutOfRange("member", "1 to 255 characters without spaces");
   }
   if (lease < milliseconds(1000) || lease > std::chrono::hours(24)) {

@@ -37,7 +37,7 @@ absl::Status CheckSegment(const char* what, std::string_view text, size_t begin,
       return Refused(what, text, i, absl::StrCat("a segment has more than 255 bytes"));
     }
     if (!IsSegmentByte(text[i])) {
-      const bool wildcard = std::string_view("*#+>").find(text[i]) != std::string_view::npos;
+      const bool wildcard = std::string_view("*#+>").contains(text[i]);
       return Refused(
           what, text, i,
           absl::StrCat("only A-Z a-z 0-9 . _ - may be in a segment; SegmentOf encodes other text",

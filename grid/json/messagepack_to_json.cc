@@ -13,6 +13,7 @@
 #include "grid/base/text.h"
 #include "grid/json/json_parser.h"
 #include "grid/json/messagepack_json.h"
+#include "serialization/internal/big_endian.h"
 
 namespace grid::internal {
 namespace {
@@ -100,8 +101,8 @@ class JsonPrinter {
     constexpr uint8_t kFloat32 = 0xca, kFloat64 = 0xcb;
     const uint8_t* const at = in_.position();
     if ((*at != kFloat32 && *at != kFloat64) || in_.Skip() != MsgpackError::kOk) return false;
-    const double number = *at == kFloat32 ? std::bit_cast<float>(LoadBig32(at + 1))
-                                          : std::bit_cast<double>(LoadBig64(at + 1));
+    const double number = *at == kFloat32 ? std::bit_cast<float>(LoadBig<uint32_t>(at + 1))
+                                          : std::bit_cast<double>(LoadBig<uint64_t>(at + 1));
     if (std::isnan(number)) return out_ += "\"NaN\"", true;
     if (std::isinf(number)) return out_ += number > 0 ? "\"Infinity\"" : "\"-Infinity\"", true;
     // Parsers read -0 as an integer, which has no sign.

@@ -257,7 +257,7 @@ bool StartsOnCall(const Entry& actor, const NodeParts& parts) {
 bool IsVoteNeeded(Manager& manager, const NodeParts& parts) {
   const std::vector<std::string> voters = parts.discovery().lists().voters;
   const std::string& self = parts.members().self();
-  if (parts.directory_server() == nullptr || !absl::c_linear_search(voters, self)) return false;
+  if (parts.directory_server() == nullptr || !std::ranges::contains(voters, self)) return false;
   const std::shared_ptr<const MembershipView> view = parts.members().View();
   bool any_has_work = false;
   size_t staying_voters = 0;
@@ -266,7 +266,7 @@ bool IsVoteNeeded(Manager& manager, const NodeParts& parts) {
       continue;
     any_has_work |= HasWorkInStop(&other);
     const bool stays = other.state == MemberState::kUp || HasWorkInStop(&other);
-    if (stays && absl::c_linear_search(voters, other.name)) ++staying_voters;
+    if (stays && std::ranges::contains(voters, other.name)) ++staying_voters;
   }
   return any_has_work && 2 * staying_voters <= voters.size();
 }

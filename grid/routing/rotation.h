@@ -115,7 +115,7 @@ class Rotation {
   }
 
   static bool Among(Tried tried, const Pointer& endpoint) {
-    return !tried.empty() && std::find(tried.begin(), tried.end(), endpoint) != tried.end();
+    return !tried.empty() && std::ranges::contains(tried, endpoint);
   }
   // The first endpoint from `start` on that has not been tried; null if there is none.
   static Pointer UntriedFrom(const List& among, uint64_t start, Tried tried) {

@@ -101,7 +101,7 @@ absl::Status Cluster::StartManager(int node) {
 
 bool Cluster::IsClient(int node) const {
   const std::vector<int>& clients = options_.clients;
-  return std::find(clients.begin(), clients.end(), node) != clients.end();
+  return std::ranges::contains(clients, node);
 }
 
 bool Cluster::StartAll() {

@@ -14,7 +14,6 @@
 #include <thread>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "grid/actor/internal/system/system_core.h"
@@ -305,7 +304,7 @@ NodeOptions Simulation::OptionsOf(int node) const {
   const Host& host = hosts_[Index(node)];
   NodeOptions options = options_.node;
   options.local = host.name;
-  options.client = absl::c_linear_search(options_.clients, node);
+  options.client = std::ranges::contains(options_.clients, node);
   options.join = host.join;
   options.manager.token = host.token;
   for (const int member : host.members) options.members.push_back(cluster_->name(member));

@@ -59,7 +59,7 @@ absl::Status CheckRequest(const DialRequest& request) {
     return absl::InvalidArgumentError("token: control characters in it");
   }
   if (request.route.empty() || request.route[0] != '/' || !IsFieldText(request.route) ||
-      request.route.find(' ') != std::string::npos) {
+      request.route.contains(' ')) {
     return absl::InvalidArgumentError(
         absl::StrCat("route \"", absl::CHexEscape(request.route), "\": not a path"));
   }

@@ -19,7 +19,6 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "grid/base/text.h"
@@ -440,7 +439,7 @@ absl::StatusOr<Certificates::Loaded> Certificates::Load(uint64_t version) {
   if (status.ok()) status = read("ca_file", options_.ca_file, &authorities);
   if (!status.ok()) return status;
   if (authorities.has_value()) loaded.authorities = authorities->text;
-  if (absl::StrContains(loaded.authorities, "-----BEGIN X509 CRL-----")) {
+  if (loaded.authorities.contains("-----BEGIN X509 CRL-----")) {
     loaded.ignored = absl::StrCat("the revocation list (CRL) in ", options_.ca_file,
                                   " is ignored, so its certificates are still accepted; deny them "
                                   "in the access rules, or replace the CA");

@@ -13,11 +13,10 @@
 #include "absl/strings/str_cat.h"
 #include "grid/transport/name_lookup.h"
 #include "handlers/internal/resources.h"
+#include "serialization/internal/big_endian.h"
 
 namespace grid::internal {
 namespace {
-
-uint16_t Load16(const uint8_t* at) { return static_cast<uint16_t>(at[0] << 8 | at[1]); }
 
 DnsResult LookUpSrv(const std::string& name) {
   struct __res_state resolver {};
@@ -48,17 +47,17 @@ DnsResult ParseSrvResponse(BytesView response) {
   if (response.size() < NS_HFIXEDSZ) return malformed();
   const uint8_t* const begin = response.data();
   const uint8_t* const end = begin + response.size();
-  const int questions = Load16(begin + 4), answers = Load16(begin + 6);
+  const int questions = LoadBig<uint16_t>(begin + 4), answers = LoadBig<uint16_t>(begin + 6);
   const uint8_t* at = begin + NS_HFIXEDSZ;
   std::vector<DnsRecord> records;
   for (int i = 0; i < questions + answers; ++i) {
     const int name_size = dn_skipname(at, end);
     const int fixed_size = i < questions ? NS_QFIXEDSZ : NS_RRFIXEDSZ;
     if (name_size < 0 || end - at < name_size + fixed_size) return malformed();
-    const uint16_t type = Load16(at + name_size);
+    const uint16_t type = LoadBig<uint16_t>(at + name_size);
     at += name_size + fixed_size;
     if (i < questions) continue;
-    const uint16_t data_size = Load16(at - 2);
+    const uint16_t data_size = LoadBig<uint16_t>(at - 2);
     if (end - at < data_size) return malformed();
     const uint8_t* const data = std::exchange(at, at + data_size);
     if (type != ns_t_srv) continue;
@@ -68,7 +67,7 @@ DnsResult ParseSrvResponse(BytesView response) {
       return malformed();
     }
     // An empty target means that the service is not offered.
-    if (target[0] != '\0') records.push_back({.host = target, .port = Load16(data + 4)});
+    if (target[0] != '\0') records.push_back({.host = target, .port = LoadBig<uint16_t>(data + 4)});
   }
   return records;
 }

@@ -2,20 +2,9 @@
 
 #include <cstring>
 
+#include "serialization/internal/big_endian.h"
+
 namespace grid::internal {
-namespace {
-
-uint64_t LoadBig(const uint8_t* p, int bytes) {
-  uint64_t value = 0;
-  for (int i = 0; i < bytes; ++i) value = value << 8 | p[i];
-  return value;
-}
-
-void StoreBig(uint64_t value, int bytes, uint8_t* p) {
-  for (int i = bytes; i-- > 0; value >>= 8) p[i] = static_cast<uint8_t>(value);
-}
-
-}  // namespace
 
 bool ReadFrameHeader(BytesView bytes, FrameHeader* header) {
   if (bytes.size() < 2) return false;
@@ -32,7 +21,7 @@ bool ReadFrameHeader(BytesView bytes, FrameHeader* header) {
   header->length = static_cast<uint64_t>(short_length);
   header->minimal = true;
   if (length_bytes != 0) {
-    header->length = LoadBig(p, length_bytes);
+    header->length = length_bytes == 2 ? LoadBig<uint16_t>(p) : LoadBig<uint64_t>(p);
     p += length_bytes;
     header->minimal = length_bytes == 2 ? header->length > 125
                                         : header->length > 0xffff && header->length >> 63 == 0;
@@ -47,11 +36,12 @@ size_t WriteFrameHeader(const FrameHeader& header, uint8_t* out) {
   const uint8_t mask = header.masked ? 0x80 : 0;
   if (header.length <= 125) {
     *p++ = static_cast<uint8_t>(mask | header.length);
+  } else if (header.length <= 0xffff) {
+    *p++ = static_cast<uint8_t>(mask | 126);
+    p = StoreBig<uint16_t>(header.length, p);
   } else {
-    const int length_bytes = header.length <= 0xffff ? 2 : 8;
-    *p++ = static_cast<uint8_t>(mask | (length_bytes == 2 ? 126 : 127));
-    StoreBig(header.length, length_bytes, p);
-    p += length_bytes;
+    *p++ = static_cast<uint8_t>(mask | 127);
+    p = StoreBig<uint64_t>(header.length, p);
   }
   if (header.masked) {
     std::memcpy(p, header.key.data(), header.key.size());

@@ -3,6 +3,8 @@
 #include <cstring>
 #include <utility>
 
+#include "serialization/internal/big_endian.h"
+
 namespace grid::internal {
 
 bool IsSendableCloseCode(uint16_t code) {
@@ -58,7 +60,7 @@ FrameReader::Frame FrameReader::Control(const FrameHeader& header, MutableBytes 
   if (header.opcode == Opcode::kPong) return {.kind = Kind::kPong, .payload = payload};
   if (payload.size() == 1) return Bad("a close frame of one byte");
   if (payload.size() >= 2) {
-    const auto code = static_cast<uint16_t>(payload[0] << 8 | payload[1]);
+    const auto code = LoadBig<uint16_t>(payload.data());
     if (!IsSendableCloseCode(code)) return Bad("a close frame with a reserved code");
   }
   return {.kind = Kind::kClose, .payload = payload};

@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <random>
+#include <utility>
 
 #include "grid/base/invariant.h"
+#include "serialization/internal/big_endian.h"
 
 namespace grid::internal {
 namespace {
@@ -68,11 +70,8 @@ void FrameWriter::SetPong(BytesView payload) {
 void FrameWriter::SetClose(CloseCode code, std::string_view reason) {
   if (close_.has_value()) return;
   const std::string_view fitting = FitReason(reason);
-  const auto value = static_cast<uint16_t>(code);
   close_.emplace();
-  close_->bytes[0] = static_cast<uint8_t>(value >> 8);
-  close_->bytes[1] = static_cast<uint8_t>(value);
-  std::copy(fitting.begin(), fitting.end(), close_->bytes.data() + 2);
+  std::ranges::copy(fitting, StoreBig<uint16_t>(std::to_underlying(code), close_->bytes.data()));
   close_->size = 2 + fitting.size();
 }
 

@@ -235,7 +235,7 @@ absl::StatusOr<std::vector<tcp::endpoint>> Endpoints(const ListenAddress& addres
   }
   for (const auto& result : results) {
     const tcp::endpoint endpoint = result.endpoint();
-    if (std::find(endpoints.begin(), endpoints.end(), endpoint) == endpoints.end()) {
+    if (!std::ranges::contains(endpoints, endpoint)) {
       endpoints.push_back(endpoint);
     }
   }

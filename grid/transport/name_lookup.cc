@@ -164,7 +164,7 @@ Addresses NameLookup::AskSystem(const std::string& host) {
     std::memcpy(endpoint.data(), one->ai_addr, one->ai_addrlen);
     endpoint.resize(one->ai_addrlen);
     const asio::ip::address address = endpoint.address();
-    if (std::find(addresses.begin(), addresses.end(), address) == addresses.end()) {
+    if (!std::ranges::contains(addresses, address)) {
       addresses.push_back(address);
     }
   }

@@ -42,7 +42,7 @@ class X509Certificate final : public PeerCertificate {
 
   bool HasUri(std::string_view uri) const override {
     const std::vector<std::string> names = AlternativeNames();
-    return std::find(names.begin(), names.end(), std::string("uri:").append(uri)) != names.end();
+    return std::ranges::contains(names, std::string("uri:").append(uri));
   }
 
   std::vector<std::string> AlternativeNames() const override {

@@ -32,6 +32,7 @@
 #include "grid/transport/spawn.h"
 #include "grid/transport/unix_socket.h"
 #include "grid/transport/websocket_transport.h"
+#include "serialization/internal/big_endian.h"
 
 namespace grid::internal {
 namespace {
@@ -63,9 +64,9 @@ std::optional<Refusal> AnswerTo(const error_code& ec) {
 
 // One frame, written by hand, because no transport exists yet.
 std::string CloseFrameOf(const Refusal& refusal) {
-  const auto code = static_cast<uint16_t>(CloseCode::kPolicyViolation);
-  std::string frame = {static_cast<char>(0x88), 0, static_cast<char>(code >> 8),
-                       static_cast<char>(code & 0xFF)};
+  uint8_t head[4] = {0x88};
+  StoreBig<uint16_t>(std::to_underlying(CloseCode::kPolicyViolation), head + 2);
+  std::string frame(AsText(head));
   frame.append(refusal.text, 0, kMaxCloseReasonBytes);
   frame[1] = static_cast<char>(frame.size() - 2);
   return frame;
@@ -209,7 +210,6 @@ asio::awaitable<std::optional<HttpRequest>> ServerHandshake::ReadRequest() {
   const error_code ec = co_await ReadHttp(*channel_, buffer_, parser, HttpPart::kHeader);
   if (over_) co_return std::nullopt;
   if (!ec) co_return parser.release();
-  // A named object: g++ 12 destroys a temporary in a co_await expression twice.
   std::optional<Refusal> refusal = AnswerTo(ec);
   constexpr char kTlsHandshakeRecord = 0x16;
   const std::string_view received(static_cast<const char*>(buffer_.data().data()), buffer_.size());

@@ -28,6 +28,7 @@
 #include "grid/transport/socket_options.h"
 #include "grid/transport/transport.h"
 #include "serialization/bytes.h"
+#include "serialization/internal/big_endian.h"
 
 namespace grid::internal {
 namespace {
@@ -35,14 +36,14 @@ namespace {
 // "close frame 1001: bye"
 std::string DescribeClose(BytesView payload) {
   if (payload.size() < 2) return "close frame without a code";
-  const int code = payload[0] << 8 | payload[1];
+  const int code = LoadBig<uint16_t>(payload.data());
   const std::string_view reason = AsText(payload.subspan(2));
   return absl::StrCat("close frame ", code, reason.empty() ? "" : ": ",
                       absl::Utf8SafeCEscape(Piece(reason)));
 }
 
 CloseCause CauseOfCloseFrame(BytesView payload) {
-  const int code = payload.size() < 2 ? 0 : payload[0] << 8 | payload[1];
+  const int code = payload.size() < 2 ? 0 : LoadBig<uint16_t>(payload.data());
   return code == static_cast<int>(CloseCode::kReplaced) ? CloseCause::kPeerReplaced
                                                         : CloseCause::kPeerClosed;
 }

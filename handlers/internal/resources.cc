@@ -80,7 +80,7 @@ double ValueInFile(const std::string& path, std::string_view key) {
 
 bool ListHas(const std::string& list, std::string_view item) {
   const Words items = absl::StrSplit(list, ',');
-  return std::find(items.begin(), items.end(), item) != items.end();
+  return std::ranges::contains(items, item);
 }
 
 struct CgroupPath {
@@ -133,7 +133,7 @@ std::vector<std::string> Resources::CgroupsOf(std::string_view controller) const
     const std::string subtree = UnescapedPath(words[3]);
     if (!(path + "/").starts_with(subtree + "/")) continue;
     std::string below = path.substr(subtree.size());
-    if ((below + "/").find("/../") != std::string::npos) continue;
+    if ((below + "/").contains("/../")) continue;
     const std::string mount = root_ + UnescapedPath(words[4]);
     Words folders = {mount + below};
     for (size_t slash = 0; (slash = below.rfind('/')) != std::string::npos;) {

@@ -98,7 +98,7 @@ void WakeBatch::End() {
 
 void WakeBatch::KeepRunning(boost::asio::io_context& io) {
   std::vector<boost::asio::io_context*>& kept = ThreadWakeUps().kept_running;
-  if (std::find(kept.begin(), kept.end(), &io) != kept.end()) return;
+  if (std::ranges::contains(kept, &io)) return;
   kept.push_back(&io);
   io.get_executor().on_work_started();
 }

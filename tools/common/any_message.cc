@@ -8,6 +8,7 @@
 #include "absl/time/time.h"
 #include "grid/admin/report/json_text.h"
 #include "grid/base/escape.h"
+#include "serialization/internal/big_endian.h"
 #include "serialization/internal/read_json.h"
 
 namespace grid::tools {
@@ -19,11 +20,9 @@ using internal::ValueType;
 // MessagePack's timestamps, and those of MinIO, in the form of RFC 3339. Nothing for other extensions.
 std::optional<std::string> TimeIn(const msgpack::object_ext& extension) {
   constexpr int8_t kTimestamp = -1, kMinioTime = 5;
-  const auto number = [&](size_t at, size_t size) {
-    uint64_t value = 0;
-    for (size_t i = at; i < at + size; ++i)
-      value = value << 8 | static_cast<uint8_t>(extension.data()[i]);
-    return value;
+  const auto number = [&](size_t at, size_t size) -> uint64_t {
+    const char* const from = extension.data() + at;
+    return size == 4 ? internal::LoadBig<uint32_t>(from) : internal::LoadBig<uint64_t>(from);
   };
   uint64_t seconds = 0, nanoseconds = 0;
   if (extension.type() == kMinioTime && extension.size == 12) {

@@ -12,7 +12,6 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
@@ -82,7 +81,7 @@ absl::Status CheckClusterFlags(const ClientFlags& flags, ClientUse use) {
         "no directory given: pass --remote with a node, or --directory with etcd");
   }
   // Its session would replace that of the member with this name.
-  if (use == ClientUse::kPatrol && !flags.member && absl::StrContains(flags.node.local, "://"))
+  if (use == ClientUse::kPatrol && !flags.member && flags.node.local.contains("://"))
     return absl::InvalidArgumentError("--local: a URL names a member and requires --member");
   return absl::OkStatus();
 }

@@ -20,14 +20,14 @@ bool IsSafe(std::string_view text) {
                                                 "off", "true", "false", "null"};
   const auto is_part = [](char c) {
     return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
-           std::string_view("/._-:@").find(c) != std::string_view::npos;
+           std::string_view("/._-:@").contains(c);
   };
   if (text.empty() || !absl::ascii_isalpha(static_cast<unsigned char>(text[0])) ||
       text.back() == ':' || !std::all_of(text.begin(), text.end(), is_part)) {
     return false;
   }
   const std::string lower = absl::AsciiStrToLower({text.data(), text.size()});
-  return std::find(std::begin(kWords), std::end(kWords), lower) == std::end(kWords);
+  return !std::ranges::contains(kWords, lower);
 }
 
 void EmitText(YAML::Emitter& out, json::string_view text) {

@@ -9,7 +9,7 @@
 namespace grid::protoc {
 namespace {
 
-// Those of C++20, and a macro that protoc treats as one.
+// Those of C++23, and a macro that protoc treats as one.
 constexpr std::string_view kKeywords[] = {
     "NULL",         "alignas",   "alignof",       "and",
     "and_eq",       "asm",       "auto",          "bitand",
@@ -56,9 +56,7 @@ std::string FunctionName(std::string_view name) {
       "_Complex", "_Decimal128", "_Decimal32",     "_Decimal64",   "_ExtInt",   "_Float16",
       "_Fract",   "_Generic",    "_Imaginary",     "_Nonnull",     "_Noreturn", "_Nullable",
       "_Pragma",  "_Sat",        "_Static_assert", "_Thread_local"};
-  const bool reserved =
-      name.starts_with("__") ||
-      std::find(std::begin(kBuiltIn), std::end(kBuiltIn), name) != std::end(kBuiltIn);
+  const bool reserved = name.starts_with("__") || std::ranges::contains(kBuiltIn, name);
   return (reserved ? "rpc" : "") + std::string(name);
 }
 

@@ -29,8 +29,7 @@ absl::Status CheckPattern(std::string_view pattern) {
 
 // A name needs three segments.
 std::string NameBelow(std::string_view topic, std::string_view id) {
-  return absl::StrCat(Piece(topic),
-                      topic.find('/') == std::string_view::npos ? "/subscribers/" : "/", Piece(id));
+  return absl::StrCat(Piece(topic), topic.contains('/') ? "/" : "/subscribers/", Piece(id));
 }
 
 }  // namespace

@@ -22,9 +22,7 @@ inline constexpr char kPattern[] = "grid-pattern";
 // name replaces it. The value is the actor's first epoch in hex.
 inline constexpr char kFollowsActor[] = "grid-follows-actor";
 
-inline bool IsPattern(std::string_view filter) {
-  return filter.find('*') != std::string_view::npos;
-}
+inline bool IsPattern(std::string_view filter) { return filter.contains('*'); }
 inline bool IsNameOfPattern(std::string_view name) { return name.starts_with("grid-patterns/"); }
 // Empty unless `entry` is a subscription to a pattern.
 std::string_view PatternOf(const Entry& entry);

@@ -136,8 +136,8 @@ std::optional<std::chrono::milliseconds> TimeSinceDeparture(const MemberReports&
   std::optional<std::chrono::milliseconds> time;
   for (const MemberReport& other : reports.members) {
     const internal::DirectoryReport& directory = other.directory;
-    if (absl::c_linear_search(directory.absent, member) ||
-        absl::c_linear_search(directory.voters, member))
+    if (std::ranges::contains(directory.absent, member) ||
+        std::ranges::contains(directory.voters, member))
       return std::nullopt;
     const auto found = directory.departed_ms.find(member);
     if (!time.has_value() && found != directory.departed_ms.end()) time.emplace(found->second);

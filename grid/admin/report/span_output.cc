@@ -262,10 +262,10 @@ class SpanCollector final : public SpanOutput {
 
 absl::StatusOr<std::unique_ptr<SpanOutput>> SpanOutput::Open(const std::string& to,
                                                              Options options) {
-  if (to.find("://") == std::string::npos) {
+  if (!to.contains("://")) {
     auto file = std::make_unique<SpanFile>(to);
     if (!file->status().ok()) return file->status();
-    if (absl::StrContains(to, ':') && ParseHostUrl("http://" + to).ok()) {
+    if (to.contains(':') && ParseHostUrl("http://" + to).ok()) {
       options.warn(
           absl::StrCat("writing spans to a file named ", to, "; for a collector, use http://", to));
     }

@@ -17,7 +17,6 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -232,7 +231,7 @@ void NoteLikelySlips(const std::string& flag, const std::optional<std::string>& 
   if (const std::string name = absl::StrReplaceAll(variable, {{"-", "_"}}); !value.has_value()) {
     if (std::getenv(name.c_str()) != nullptr)
       flags->likely_slips.push_back("the variable " + name + " is ignored; use " + flag);
-  } else if (absl::StrContains(*value, "${")) {
+  } else if (value->contains("${")) {
     flags->likely_slips.push_back(flag + " contains \"${\", but variables are not expanded");
   } else if (flag == "--directory" && value->empty()) {
     flags->likely_slips.emplace_back(
@@ -253,7 +252,7 @@ void NoteWhatWasGiven(const CLI::App& app, const std::set<const CLI::Option*>& o
     if (given) flags->given.emplace(name, option->results());
     const std::string value =
         given ? absl::StrJoin(option->results(), ", ") : option->get_default_str();
-    const bool is_typed = std::find(typed.begin(), typed.end(), option) != typed.end();
+    const bool is_typed = std::ranges::contains(typed, option);
     const std::string source = !given ? "default" : is_typed ? "command line" : flags->config;
     if (option->get_configurable() && (given || !value.empty())) {
       flags->effective.push_back({name, value, source, own});

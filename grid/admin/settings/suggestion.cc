@@ -80,7 +80,7 @@ std::string DidYouMean(std::string_view name) {
 
 std::string HintFor(std::string_view typed, const std::vector<std::string>& known) {
   for (const auto& [foreign, needs, hint] : kForeignWords) {
-    if (std::find(known.begin(), known.end(), needs) == known.end()) continue;
+    if (!std::ranges::contains(known, needs)) continue;
     for (const absl::string_view word : absl::StrSplit(foreign, ' ')) {
       if (internal::MatchesWildcard({word.data(), word.size()}, typed))
         return hint != nullptr ? absl::StrCat("; ", hint) : absl::StrCat("; use ", needs);

@@ -65,7 +65,7 @@ Gossip::Round Gossip::Tick(TimePoint now, std::mt19937_64& random) {
   // For a suspect, this is its last chance, and the last check of our own connection.
   Choose(urgent, kUrgentPerRound, random);
   for (Other* entry : urgent) {
-    if (std::find(others.begin(), others.end(), entry) == others.end()) others.push_back(entry);
+    if (!std::ranges::contains(others, entry)) others.push_back(entry);
   }
   for (const Other* entry : others) round.talks.push_back(TalkTo(entry->first));
   return round;

@@ -17,7 +17,7 @@ constexpr std::chrono::seconds kVoterHeardFor{5};
 constexpr std::chrono::milliseconds kFirstChoiceAfter{800};
 
 bool ClaimLists(const ClusterClaim& claim, const std::string& name) {
-  return absl::c_linear_search(claim.voters, name) || absl::c_linear_search(claim.members, name);
+  return std::ranges::contains(claim.voters, name) || std::ranges::contains(claim.members, name);
 }
 
 template <typename Names, typename Predicate>
@@ -54,7 +54,7 @@ absl::Status ClusterAffinity::Admit(const std::string& host, const std::string& 
   if (claim.id != 0 || id_ == 0) voters_ = claim.voters;
   if (claim.id == 0) return absl::OkStatus();
   id_ = claim.id;
-  if (absl::c_linear_search(voters_, name)) voters_heard_[host] = now;
+  if (std::ranges::contains(voters_, name)) voters_heard_[host] = now;
   return absl::OkStatus();
 }
 

@@ -6,9 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "grid/base/error_kind.h"
@@ -62,8 +60,8 @@ absl::StatusOr<std::string> KubernetesOrigin(const NodeOptions& options) {
   const char* const host = std::getenv("KUBERNETES_SERVICE_HOST");
   const char* const port = std::getenv("KUBERNETES_SERVICE_PORT");
   if (server.empty() && host != nullptr && port != nullptr) {
-    server = absl::StrContains(host, ':') ? absl::StrCat("[", host, "]:", port)
-                                          : absl::StrCat(host, ":", port);
+    server = std::string_view(host).contains(':') ? absl::StrCat("[", host, "]:", port)
+                                                  : absl::StrCat(host, ":", port);
   }
   if (server.empty()) {
     return absl::InvalidArgumentError(
@@ -338,7 +336,7 @@ absl::StatusOr<Description> ClusterDiscovery::Describe(const DescribeRequest& re
 void ClusterDiscovery::OnPeerEvent(const PeerEvent& event) {
   if (event.kind == PeerEvent::Kind::kDisconnected) {
     knowledge_->OnDisconnected(event.peer.host);
-  } else if (event.peer.host.find("://") != std::string::npos) {  // no client of ours
+  } else if (event.peer.host.contains("://")) {  // no client of ours
     PollSoon();
   }
 }
@@ -528,7 +526,7 @@ ClusterLists ClusterDiscovery::Derive() const {
   if (client_) {
     std::vector<std::string> learned = knowledge_->LearnedVoters();
     std::erase_if(learned,
-                  [&](const auto& voter) { return absl::c_linear_search(lists.voters, voter); });
+                  [&](const auto& voter) { return std::ranges::contains(lists.voters, voter); });
     lists.voters.insert(lists.voters.end(), learned.begin(), learned.end());
   }
   lists.election = {.voters = lists.voters, .members = named};

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "absl/algorithm/container.h"
 #include "grid/directory/internal/election/election_rounds.h"
 
 namespace grid::internal {
@@ -43,14 +42,14 @@ ClusterRules::NameUse ClusterKnowledge::UseOf(const std::string& host) const {
   std::lock_guard lock(mutex_);
   if (members_.contains(host)) return NameUse::kMember;
   const bool listed = names_.configured.contains(host) || names_.discovered.contains(host) ||
-                      absl::c_linear_search(names_.voters, host) ||
-                      absl::c_linear_search(names_.seeds, host);
+                      std::ranges::contains(names_.voters, host) ||
+                      std::ranges::contains(names_.seeds, host);
   return listed ? NameUse::kListed : NameUse::kUnknown;
 }
 
 bool ClusterKnowledge::IsVoter(const std::string& host) const {
   std::lock_guard lock(mutex_);
-  return absl::c_linear_search(names_.voters, host);
+  return std::ranges::contains(names_.voters, host);
 }
 
 std::string ClusterKnowledge::AddressOf(const std::string& host) const {

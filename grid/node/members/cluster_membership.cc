@@ -4,7 +4,6 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/numbers.h"
 #include "grid/directory/internal/incarnation.h"
 #include "grid/membership/internal/directory_member.h"
@@ -114,7 +113,7 @@ std::vector<std::string> ClusterMembership::BrokenLinks() const {
     }
     const Connection link = parts_->manager.Connection(member.name);
     if (link.state() != ConnectionState::kConnected && link.Stats().connects == 0 &&
-        !absl::c_linear_search(unreachable, member.name)) {
+        !std::ranges::contains(unreachable, member.name)) {
       unreachable.push_back(member.name);
     }
   }

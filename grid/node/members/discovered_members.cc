@@ -4,7 +4,6 @@
 #include <chrono>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
@@ -126,7 +125,7 @@ void DiscoveredMembers::Identify(const Key& key, Place& place, TimePoint now) {
   }
   if (place.asking || now < place.ask_at) return;
   if (place.guest == nullptr) {
-    const bool ipv6 = absl::StrContains(endpoint.host, ':');
+    const bool ipv6 = endpoint.host.contains(':');
     const absl::StatusOr<std::string> url = HostName(
         absl::StrCat(ipv6 ? "[" : "", endpoint.host, ipv6 ? "]:" : ":", endpoint.port), scheme_);
     if (!url.ok())

@@ -39,8 +39,7 @@ absl::Status CheckEtcdOptions(const NodeOptions& options) {
   for (const NodeOption& option : NodeOptionTable()) {
     if (!absl::StartsWith(option.name, kEtcdOption)) continue;
     const auto field = std::get<std::string NodeOptions::*>(option.field);
-    const bool needs_tls =
-        std::find(std::begin(kTlsOptions), std::end(kTlsOptions), field) != std::end(kTlsOptions);
+    const bool needs_tls = std::ranges::contains(kTlsOptions, field);
     const bool used = needs_tls ? tls : IsEtcd(options);
     if (used || (options.*field).empty()) continue;
     return Wrong(absl::StrCat("NodeOptions::", option.name, ": needs NodeOptions::directory ",
@@ -52,7 +51,7 @@ absl::Status CheckEtcdOptions(const NodeOptions& options) {
 
 // Where etcd is.
 absl::StatusOr<std::vector<std::string>> EtcdEndpoints(const NodeOptions& options) {
-  if (absl::StrContains(options.directory, '@')) {
+  if (options.directory.contains('@')) {
     return WrongDirectory(
         options, "a login belongs in NodeOptions::etcd_user and NodeOptions::etcd_password_file");
   }

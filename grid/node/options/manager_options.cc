@@ -260,7 +260,7 @@ absl::StatusOr<std::string> TypedHost(const char* option, const std::string& tex
   absl::StatusOr<std::string> name = HostName(text, DefaultScheme(options));
   if (!name.ok()) return In(option, name.status());
   // Keep the spelling, because version 1 peers, such as MinIO, compare names byte by byte.
-  if (text.find("://") != std::string::npos) return text;
+  if (text.contains("://")) return text;
   // The dialer needs a final dot, to leave out the resolver's search list.
   const bool keeps_dot = text != options.local && AbsoluteNameOf(text).has_value();
   return keeps_dot ? absl::StrCat(DefaultScheme(options), "://", text) : *name;

@@ -95,7 +95,7 @@ class Feed {
     const bool own =
         !message && call.handler >= HandlerId::kFirstOwn && call.handler <= HandlerId::kLastOwn;
     if (question_.handler == 0 ? own : call.handler != question_.handler) return false;
-    if (call.peer.find(question_.peer) == std::string::npos) return false;
+    if (!call.peer.contains(question_.peer)) return false;
     if (question_.only_errors && call.code == absl::StatusCode::kOk) return false;
     if (static_cast<uint64_t>(call.took.count()) / 1000 < question_.slower_than_us) return false;
     return call.request_bytes + call.response_bytes >= question_.larger_than;

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "serialization/codec.h"
+#include "serialization/internal/big_endian.h"
 #include "serialization/internal/msgpack_cursor.h"
 
 namespace grid::python {
@@ -27,10 +28,10 @@ void RequireValid(MsgpackError error) {
 }
 
 bool IsDatetime(BytesView time) {
-  if (time.size() == 8) return internal::LoadBig64(time.data()) >> 34 < 1'000'000'000;
+  if (time.size() == 8) return internal::LoadBig<uint64_t>(time.data()) >> 34 < 1'000'000'000;
   if (time.size() != 12) return time.size() == 4;
-  const auto seconds = static_cast<int64_t>(internal::LoadBig64(time.data() + 4));
-  return internal::LoadBig32(time.data()) < 1'000'000'000 && seconds >= kFirstSecond &&
+  const auto seconds = static_cast<int64_t>(internal::LoadBig<uint64_t>(time.data() + 4));
+  return internal::LoadBig<uint32_t>(time.data()) < 1'000'000'000 && seconds >= kFirstSecond &&
          seconds < kEndSecond;
 }
 

@@ -42,7 +42,7 @@ NodeServices::~NodeServices() {
 }
 
 absl::StatusOr<std::shared_ptr<StateStore>> NodeServices::OpenStore() {
-  if (!absl::StrContains(settings.state, "://")) {
+  if (!settings.state.contains("://")) {
     settings.state = internal::AbsolutePath(settings.state);
     return MakeFolderStateStore(settings.state);
   }

@@ -34,8 +34,8 @@ constexpr std::pair<std::string_view, std::string_view> kTypeSynonyms[] = {
     {"E", "EMAILADDRESS"}, {"EMAIL", "EMAILADDRESS"}};
 
 bool IsAttributeType(const std::string& type) {
-  if (type.empty() || type.find(' ') != std::string::npos) return false;
-  return kAttributeTypes.find(" " + type + " ") != std::string_view::npos ||
+  if (type.empty() || type.contains(' ')) return false;
+  return kAttributeTypes.contains(" " + type + " ") ||
          type.find_first_not_of("0123456789.") == std::string::npos;
 }
 
@@ -75,7 +75,7 @@ bool HasSecondAttribute(std::string_view value) {
 size_t AttributeSize(std::string_view text, std::string_view separators) {
   bool in_value = false;
   for (size_t i = 0; i < text.size(); ++i) {
-    if (separators.find(text[i]) != std::string_view::npos) return i;
+    if (separators.contains(text[i])) return i;
     if (text[i] == '\\') {
       ++i;
     } else if (text[i] == '=' && !std::exchange(in_value, true)) {
@@ -104,7 +104,7 @@ LooseSubject::LooseSubject(std::string_view text) {
     plain_ = false;
   }
   const bool slashes = text.starts_with('/');
-  const bool spaced = text.find(" = ") != std::string_view::npos;
+  const bool spaced = text.contains(" = ");
   if (slashes) text.remove_prefix(1);
   for (;;) {
     const size_t size = AttributeSize(text, slashes ? "/+" : ",+");
@@ -142,7 +142,7 @@ void LooseSubject::AddAttribute(std::string_view text) {
   } else if ((value.front() == '"' || value.front() == '\'' || value.back() == '\'' ||
               (value.back() == '"' && !value.ends_with("\\\"")))) {
     fault_ = absl::StrCat("the value of ", type, " has a single quotation mark at one end");
-  } else if (type == "C" && value.size() != 2 && value.find('*') == std::string_view::npos) {
+  } else if (type == "C" && value.size() != 2 && !value.contains('*')) {
     fault_ = "C is a country, which has two letters";
   } else if (HasSecondAttribute(value)) {
     fault_ = absl::StrCat("a comma is missing in the value of ", type);
@@ -151,9 +151,8 @@ void LooseSubject::AddAttribute(std::string_view text) {
 }
 
 bool LooseSubject::has_wildcard() const {
-  return open_ || std::any_of(attributes_.begin(), attributes_.end(), [](const auto& attribute) {
-           return attribute.second.find('*') != std::string::npos;
-         });
+  return open_ || std::any_of(attributes_.begin(), attributes_.end(),
+                              [](const auto& attribute) { return attribute.second.contains('*'); });
 }
 
 std::string LooseSubject::Key() const {
@@ -177,7 +176,7 @@ bool LooseSubject::Covers(const LooseSubject& other) const {
 std::string LooseSubject::RequiredValue() const {
   std::string required;
   for (const auto& [type, value] : attributes_) {
-    if (!absl::StrContains(value, '*') && (required.empty() || type == "CN")) required = value;
+    if (!value.contains('*') && (required.empty() || type == "CN")) required = value;
   }
   return required;
 }
@@ -383,7 +382,7 @@ void AccessPolicy::AddName(const std::string& name, const Rule& rule, Warnings& 
   const size_t prefix = name.find(':') + 1;
   const std::string plain =
       name.substr(0, prefix) + std::string(Unquoted(std::string_view(name).substr(prefix)));
-  const bool wildcard = plain.find('*') != std::string::npos;
+  const bool wildcard = plain.contains('*');
   if (plain.find_first_of("\"'", prefix) == prefix || plain.ends_with('"') ||
       plain.ends_with('\'')) {
     warnings.push_back(NeverMatches("its caller has a single quotation mark at one end"));
@@ -419,7 +418,7 @@ void AccessPolicy::AddSubject(std::string_view subject, const Rule& rule, Warnin
     warnings.push_back(NeverMatches("write " + *name));
   } else if (!loose.fault().empty()) {
     warnings.push_back(NeverMatches(loose.fault()));
-  } else if (loose.has_wildcard() && !absl::StrContains(loose.Text(), "CN=*.")) {
+  } else if (loose.has_wildcard() && !loose.Text().contains("CN=*.")) {
     warnings.push_back(NeverMatches("only deny rules have wildcards; name each caller"));
   } else if (!loose.is_plain()) {
     warnings.push_back(NeverMatches(absl::StrCat("write \"", loose.Text(), "\"")));

@@ -79,7 +79,7 @@ absl::StatusOr<std::shared_ptr<SecretFile>> OpenSecretFile(TokenFileOptions opti
     if (!file.ok()) return file.status();
     absl::StatusOr<Secrets> secrets = SecretsIn(path, file->text);
     const char* const but =
-        absl::StrContains(file->text, '#') ? " except for comments, which begin with #" : "";
+        file->text.contains('#') ? " except for comments, which begin with #" : "";
     OPENSSL_cleanse(file->text.data(), file->text.size());
     if (!secrets.ok() || !secrets->empty()) return secrets;
     if (!may_be_empty) return absl::InvalidArgumentError(absl::StrCat(path, " is empty", but));

@@ -39,13 +39,13 @@ std::string WrittenName(const ManagerOptions& options) {
   const std::string& name = options.local;
   if (options.client) return name.empty() ? UniqueClientName() : name;
   if (UnixPathOf(name).has_value()) return NormalName(name);
-  return name.find("://") == std::string::npos ? absl::StrCat("http://", name) : name;
+  return name.contains("://") ? name : absl::StrCat("http://", name);
 }
 
 std::shared_ptr<IoLoops> MakeLoops(const ManagerOptions& options) {
   const std::vector<asio::io_context*>& hosts = options.io_contexts;
   // Start refuses null.
-  const bool usable = std::find(hosts.begin(), hosts.end(), nullptr) == hosts.end();
+  const bool usable = !std::ranges::contains(hosts, nullptr);
   if (!hosts.empty() && usable) return std::make_shared<IoLoops>(hosts);
   const int threads = options.io_threads == ManagerOptions::kOnePerCore
                           ? static_cast<int>(Resources().Cores())

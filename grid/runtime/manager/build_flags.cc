@@ -33,7 +33,7 @@ void NoteFlagsOnlyIn(const char* owner, const char* flags, const char* others) {
     const std::string difference = absl::StrCat("only ", owner, " was compiled with ", flag, "; ");
     const std::lock_guard lock(flag_differences_mutex);
     if (flag_differences == nullptr) flag_differences = new std::string();
-    if (absl::StrContains(*flag_differences, difference)) continue;
+    if (flag_differences.load()->contains(difference)) continue;
     *flag_differences += difference;
     std::fprintf(stderr,
                  "grid: warning: %sthis can cause hangs and crashes, so compile the program and "

@@ -75,7 +75,7 @@ absl::Status CheckOptions(const ManagerOptions& options) {
     }
   }
   for (const std::string& origin : options.allowed_origins) {
-    if (origin != "*" && origin != "null" && origin.find("://") == std::string::npos) {
+    if (origin != "*" && origin != "null" && !origin.contains("://")) {
       return OutOfRange("allowed_origins", "sites such as https://example.com, or *");
     }
   }
@@ -87,7 +87,7 @@ absl::Status CheckOptions(const ManagerOptions& options) {
     return OutOfRange("io_threads", "1 to 256, or 0 for one per core");
   }
   const auto& hosts = options.io_contexts;
-  if (std::find(hosts.begin(), hosts.end(), nullptr) != hosts.end()) {
+  if (std::ranges::contains(hosts, nullptr)) {
     return absl::InvalidArgumentError("ManagerOptions::io_contexts: one of them is null");
   }
   if (options.worker_threads < 1 || options.worker_threads > 4096) {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/error_kind.h"
 #include "grid/base/host_url.h"
@@ -17,7 +16,7 @@ namespace {
 
 // The fallback for peers without the extension Identity, whose refusals have no label.
 std::string RefusalLabelFromText(const std::string& reason) {
-  return absl::StrContains(reason, Piece(kSameName)) ? std::string(kSameNameRefusal) : "";
+  return reason.contains(kSameName) ? std::string(kSameNameRefusal) : "";
 }
 
 // A node that can only wait to be dialed logs a warning after this time.

@@ -70,8 +70,7 @@ namespace internal {
 // spelling of a node's name has no such dot, so the dot is taken from the text that the program wrote.
 // The host of `written` with its final dot; nothing if it has none.
 inline std::optional<std::string> AbsoluteNameOf(std::string_view written) {
-  if (written.find(".:") == std::string_view::npos && !written.ends_with('.') &&
-      !written.ends_with("./")) {
+  if (!written.contains(".:") && !written.ends_with('.') && !written.ends_with("./")) {
     return std::nullopt;
   }
   const absl::StatusOr<HostUrl> url = ParseHostUrl(HostName(written).value_or(""));

@@ -25,13 +25,11 @@ Peer::Peer(std::shared_ptr<ManagerCore> core, std::string host, std::optional<si
       interceptors_(context_.client_interceptors.empty() ? nullptr : &context_.client_interceptors),
       host_(std::move(host)),
       kind_(kind),
-      dials_(
-          kind == Kind::kGuest || kind == Kind::kSelf ||
-          (kind == Kind::kMember &&
-           (context_.options.client ||
-            MayDial({context_.options.local, context_.written_local},
-                    {host_, written.find("://") == std::string_view::npos ? std::string_view(host_)
-                                                                          : written})))),
+      dials_(kind == Kind::kGuest || kind == Kind::kSelf ||
+             (kind == Kind::kMember &&
+              (context_.options.client ||
+               MayDial({context_.options.local, context_.written_local},
+                       {host_, !written.contains("://") ? std::string_view(host_) : written})))),
       place_(home.has_value() ? nullptr : core_->placement()->Take(UseOfHome())),
       home_{context_.loops, home.has_value() ? *home : place_->loop()},
       absolute_name_(AbsoluteNameOf(written).value_or("")),

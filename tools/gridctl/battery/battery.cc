@@ -88,7 +88,7 @@ BatterySummary RunBattery(asio::io_context& io, const BatteryOptions& options,
   env->options = options;
   BatterySummary summary;
   for (const Case& test : AllCases()) {
-    if (test.name.find(options.only) == std::string::npos) continue;
+    if (!test.name.contains(options.only)) continue;
     const auto begin = std::chrono::steady_clock::now();
     CaseResult result = Judge(test, RunCase(io, test, env));
     result.took =

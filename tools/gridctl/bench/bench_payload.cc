@@ -14,7 +14,7 @@ namespace {
 
 constexpr const char* kNumber = "{n}";
 
-bool HasNumber(const std::string& text) { return text.find(kNumber) != std::string::npos; }
+bool HasNumber(const std::string& text) { return text.contains(kNumber); }
 
 std::string WithNumber(const std::string& text, uint64_t number) {
   return absl::StrReplaceAll(text, {{kNumber, absl::StrCat(number)}});

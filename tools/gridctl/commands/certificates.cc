@@ -44,9 +44,9 @@ struct CertificatesFlags {
 absl::StatusOr<std::string> HostIn(const std::string& text) {
   const bool bare_ipv6 = std::count(text.begin(), text.end(), ':') > 1 &&
                          text.find_first_of("[/") == std::string::npos;
-  const std::string url = text.find("://") != std::string::npos ? text
-                          : bare_ipv6                           ? "https://[" + text + "]"
-                                                                : "https://" + text;
+  const std::string url = text.contains("://") ? text
+                          : bare_ipv6          ? "https://[" + text + "]"
+                                               : "https://" + text;
   const absl::StatusOr<HostUrl> parsed = ParseHostUrl(url);
   if (parsed.ok()) return parsed->host.substr(0, parsed->host.find('%'));
   return absl::InvalidArgumentError(absl::StrCat("--member: ", parsed.status().message()));

@@ -10,7 +10,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/member_drain.h"
 #include "grid/admin/settings/command_line.h"
@@ -97,8 +96,7 @@ int StopAll(ClusterClient& cluster, const std::vector<Entry>& entries, const Sto
 int StopSelected(ClusterClient& cluster, const Selector& selector, const StopFlags& flags) {
   const absl::StatusOr<std::vector<Entry>> entries = cluster.Resolve(selector);
   if (!entries.ok()) return Fail(entries.status());
-  const char* const hint =
-      absl::StrContains(flags.path, "/") ? "" : "; a member is written HOST:PORT";
+  const char* const hint = flags.path.contains("/") ? "" : "; a member is written HOST:PORT";
   if (entries->empty()) return Fail(absl::NotFoundError("no actor at " + flags.path + hint));
   return StopAll(cluster, *entries, flags);
 }
@@ -147,7 +145,7 @@ int DrainOne(ClusterClient& cluster, const StopFlags& flags) {
 
 int RunDrain(StopFlags flags) {
   // No path has a colon.
-  const bool member = flags.path.find(':') != std::string::npos;
+  const bool member = flags.path.contains(':');
   if (member) {
     absl::StatusOr<std::string> name = internal::TypedHost("MEMBER", flags.path, flags.client.node);
     if (!name.ok()) return Fail(name.status());

@@ -22,7 +22,7 @@ Attributes WithTrustedCallers(Attributes attributes,
                               const std::vector<std::string>& trusted_callers) {
   attributes.erase(kTrustedCallers);
   const auto append = [](std::string* list, const std::string& caller) {
-    const char* const quote = caller.find(',') != std::string::npos ? "\"" : "";
+    const char* const quote = caller.contains(',') ? "\"" : "";
     absl::StrAppend(list, quote, caller, quote);
   };
   if (!trusted_callers.empty())

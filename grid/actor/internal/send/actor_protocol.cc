@@ -13,6 +13,7 @@
 #include "grid/actor/message_type.h"
 #include "grid/base/abseil_compat.h"
 #include "handlers/delivery.h"
+#include "serialization/internal/big_endian.h"
 #include "serialization/internal/msgpack_cursor.h"
 #include "serialization/messagepack.h"
 
@@ -36,7 +37,7 @@ constexpr std::array<uint8_t, 6> kPlainEnd = {0xc2, 2, 0, 0, 0xa0, 0x90};
 uint8_t* WriteArrayHeader(size_t count, uint8_t* out) {
   if (count < 16) return WriteFixArray(static_cast<unsigned>(count), out);
   *out = 0xdd;
-  return StoreBig32(static_cast<uint32_t>(count), out + 1);
+  return StoreBig<uint32_t>(count, out + 1);
 }
 
 std::string_view FromOf(const EncodedMessage& message) {
@@ -203,7 +204,7 @@ struct ErrorMessage {
 
 absl::Status ReadDelivery(BytesView payload, size_t max_targets, ArrivedDelivery& arrived) {
   if (payload.size() < kLengthBytes) return Wrong("it is too short");
-  const size_t length = LoadBig32(payload.data());
+  const size_t length = LoadBig<uint32_t>(payload.data());
   if (length > payload.size() - kLengthBytes) return Wrong("the header is cut off");
   arrived.type_offset = kLengthBytes + length;
   DeliverHeader& header = arrived.header;
@@ -255,7 +256,7 @@ size_t MostFrontBytes(std::span<const Target> targets, const EncodedMessage& mes
 uint8_t* WriteFront(std::span<const Target> targets, const EncodedMessage& message, uint8_t* out) {
   uint8_t* const begin = out + kLengthBytes;
   uint8_t* const end = WriteHeader(targets, message, begin);
-  StoreBig32(static_cast<uint32_t>(end - begin), out);
+  StoreBig<uint32_t>(end - begin, out);
   return std::copy_n(AsBytes(message.type).data(), message.type.size(), end);
 }
 
@@ -433,12 +434,12 @@ ReplyHandler ReplyHandlerFor(std::unique_ptr<OutcomeSink> sink) {
 
 void EncodeIndex(uint32_t index, Buffer& out) {
   out.Resize(out.size() + kIndexBytes);
-  StoreBig32(index, out.data() + out.size() - kIndexBytes);
+  StoreBig<uint32_t>(index, out.data() + out.size() - kIndexBytes);
 }
 
 std::optional<uint32_t> DecodeIndex(BytesView bytes) {
   if (bytes.size() < kIndexBytes) return std::nullopt;
-  return LoadBig32(bytes.data());
+  return LoadBig<uint32_t>(bytes.data());
 }
 
 }  // namespace grid::internal

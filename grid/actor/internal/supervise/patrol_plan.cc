@@ -63,7 +63,7 @@ std::vector<std::string> MembersFor(const Path& path, const Attributes& with,
   for (const Member& member : view.members) {
     const std::vector<std::string_view> kinds = member.Kinds();
     const bool fits = !member.client && member.state == MemberState::kUp &&
-                      std::find(kinds.begin(), kinds.end(), path.text()) != kinds.end() &&
+                      std::ranges::contains(kinds, path.text()) &&
                       std::all_of(with.begin(), with.end(), [&member](const auto& attribute) {
                         return member.attributes.contains(attribute.first) &&
                                member.Attribute(attribute.first) == attribute.second;

@@ -136,7 +136,7 @@ std::map<std::string, size_t> Rebalancer::Counts(const Kind& kind, size_t own) c
     const Member* const member = view->Find(value.member);
     const std::optional<size_t> count = CountIn(value.value, kind.path.text());
     if (count.has_value() && member != nullptr && member->state == MemberState::kUp &&
-        std::find(hosts.begin(), hosts.end(), value.member) != hosts.end()) {
+        std::ranges::contains(hosts, value.member)) {
       counts[value.member] = value.member == members_.self() ? own : *count;
     }
   }

@@ -21,8 +21,7 @@ constexpr std::chrono::seconds kRevivalTimeout{10};
 bool RevivesKind(const Attributes& member, const Path& kind) {
   const auto kinds = member.find(kRevivedKinds);
   return kinds != member.end() &&
-         absl::StrCat(",", kinds->second, ",").find(absl::StrCat(",", kind.text(), ",")) !=
-             std::string::npos;
+         absl::StrCat(",", kinds->second, ",").contains(absl::StrCat(",", kind.text(), ","));
 }
 
 bool IsInOrderlyStop(const Member* member) {

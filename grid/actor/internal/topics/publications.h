@@ -38,7 +38,7 @@ struct TopicItem {
 
   uint64_t sequence() const { return message.publication->sequence; }
   bool IsAddressedTo(const CandidatePtr& target) const {
-    return std::ranges::find(*audience, target) != audience->end();
+    return std::ranges::contains(*audience, target);
   }
   // Calls its completion, under no lock. `context` may be null.
   void Complete(RecipientsContext* context);

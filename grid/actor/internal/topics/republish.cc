@@ -181,7 +181,7 @@ bool PublisherCore::ExpectsReturnOf(const Target& gone, const std::vector<Target
   bool expected = ExpectedStandIn(gone.name) != nullptr;
   for (const CandidatePtr& holder : to_->outbox().Holders(gone.name)) {
     expected |= holder->target.epoch > gone.epoch && !holder->draining &&
-                std::ranges::find(reached, holder->target) == reached.end();
+                !std::ranges::contains(reached, holder->target);
   }
   for (auto at = subscribers_.lower_bound({gone.name, gone.epoch});
        at != subscribers_.end() && at->first.first == gone.name; ++at)

@@ -415,8 +415,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
       (!may_be_unstarted && HasUnsubscribed(*subscriber.target, why, successor.get()));
   if (left) subscriber.presence.OnUnsubscribed();
   // Choose again which worker keeps its group's jobs, because another may still be expected.
-  if (left && audience_.grouped() && std::ranges::find(vanished_, gone) != vanished_.end())
-    audience_.Reset();
+  if (left && audience_.grouped() && std::ranges::contains(vanished_, gone)) audience_.Reset();
   // Keep the queue for a later holder while the actor still stops, or until the directory has said
   // whether a missing name has one.
   const bool stops = IsClosed(why) && successor == nullptr && !subscriber.target->single_use &&

@@ -102,7 +102,7 @@ absl::Status FollowingBackend::OnFailure(absl::Status why, bool hangs) {
 }
 
 void FollowingBackend::AddHint(const std::string& host) {
-  if (host.empty() || std::find(hints_.begin(), hints_.end(), host) != hints_.end()) return;
+  if (host.empty() || std::ranges::contains(hints_, host)) return;
   hints_.push_back(host);
   if (hints_.size() > kMaxVoters) hints_.pop_front();
 }

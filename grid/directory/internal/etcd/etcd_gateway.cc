@@ -50,7 +50,7 @@ absl::Status ErrorOf(const json::object& error, int http) {
                      "run etcd 3.4 or later with enable-grpc-gateway set to true"));
   }
   if (code <= 0 || code > 16) return absl::UnavailableError(message);
-  if (absl::StrContains(message, "database space exceeded")) {
+  if (message.contains("database space exceeded")) {
     const absl::Status full = absl::ResourceExhaustedError(
         absl::StrCat("etcd is full and refuses all writes (", text,
                      "): compact and defragment it or raise --quota-backend-bytes, then run "
@@ -59,8 +59,8 @@ absl::Status ErrorOf(const json::object& error, int http) {
   }
   const auto known = static_cast<absl::StatusCode>(code);
   const bool passes = known == absl::StatusCode::kUnknown || known == absl::StatusCode::kInternal ||
-                      absl::StrContains(message, "too many requests") ||
-                      absl::StrContains(message, "not supported for learner");
+                      message.contains("too many requests") ||
+                      message.contains("not supported for learner");
   return absl::Status(passes ? absl::StatusCode::kUnavailable : known, message);
 }
 
@@ -68,7 +68,7 @@ absl::Status ErrorOf(const json::object& error, int http) {
 absl::Status ErrorOfBody(std::string_view body, int http) {
   if (const auto parsed = EtcdParse(body); parsed.ok()) return ErrorOf(*parsed, http);
   // The gateway's own refusal, in plain text.
-  if (body.find("CommonName") != std::string_view::npos) {
+  if (body.contains("CommonName")) {
     return absl::PermissionDeniedError(
         "etcd with authentication enabled refuses a client certificate with a common name (CN): "
         "use one without");

@@ -6,7 +6,6 @@
 #include <set>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "grid/base/creation_order.h"
 #include "grid/directory/internal/client/confirmation_queue.h"
@@ -198,7 +197,7 @@ absl::Status CheckSession(const Caller& caller, bool one_member) {
     return absl::PermissionDeniedError(
         "that member's directory is local and holds only its own names");
   }
-  if (!caller.is_client || !absl::StrContains(caller.host, "://")) return absl::OkStatus();
+  if (!caller.is_client || !caller.host.contains("://")) return absl::OkStatus();
   return absl::PermissionDeniedError(
       absl::StrCat("the client ", caller.host,
                    " can't hold names: its name is a URL, which is reserved for members"));

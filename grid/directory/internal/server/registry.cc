@@ -164,7 +164,7 @@ std::optional<std::vector<std::string>> Registry::Holders(TimePoint now) const {
     const bool holds =
         !session.holds.empty() || session.flushed || claiming_until_.contains(member);
     // Only members have URLs as their names.
-    if (holds && member.find("://") != std::string::npos) holders.insert(member);
+    if (holds && member.contains("://")) holders.insert(member);
   }
   return std::vector(holders.begin(), holders.end());
 }

@@ -16,7 +16,7 @@ bool SubscriptionConfirmer::TopicFilter::MayHaveAbove(const Name& name) const {
   for (std::string_view path = name.text();; path = path.substr(0, path.rfind('/'))) {
     const size_t hash = std::hash<std::string_view>()(path);
     if (bits_[hash % kBits] && bits_[hash / kBits % kBits]) return true;
-    if (path.find('/') == std::string_view::npos) return false;
+    if (!path.contains('/')) return false;
   }
 }
 
