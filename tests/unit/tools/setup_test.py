@@ -7,9 +7,10 @@ import tempfile
 import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
-SCRIPTS = ("setup", "test", "check", "../.ci/run", "dev/setup_portable", "dev/conda.sh", "dev/jobs.sh", "dev/steps.sh")
+SCRIPTS = ("setup", "test", "check", "../.ci/run", "dev/setup_portable", "dev/setup_toolchain", "dev/choice.sh",
+           "dev/conda.sh", "dev/jobs.sh", "dev/steps.sh")
 UTILITIES = ("cat", "cut", "date", "dirname", "env", "getconf", "grep", "mkdir", "mktemp", "rm", "sed", "sort", "tee",
-             "xargs")
+             "xargs", "chmod", "ln", "mv", "paste", "tr")
 LISTS_LOCK = "E: Could not get lock /var/lib/apt/lists/lock. It is held by process 7 (apt-get)"
 INSTALL_LOCKS = ("E: Could not get lock /var/lib/dpkg/lock-frontend. It is held by process 7 (unattended-upgr)",
                  "E: Could not get lock /var/cache/apt/archives/lock. It is held by process 7 (apt-get)",
@@ -34,8 +35,9 @@ class FakeMachine(unittest.TestCase):
         path.chmod(0o755)
 
     def fake_build_tools(self) -> None:
-        self.fake("g++", "echo 14.2.1")
-        for name in ("cmake", "ctest", "ninja", "pkg-config"):
+        self.fake("g++", "echo 16.2.0")
+        self.fake("cmake", "echo cmake version 4.10.1")
+        for name in ("ctest", "ninja", "pkg-config"):
             self.fake(name)
 
     def run_tool(self, name: str, status: int, *arguments: str, **variables: str) -> str:
@@ -54,11 +56,12 @@ class SetupTest(FakeMachine):
     def test_missing_programs_are_listed_with_or_without_debian_and_sudo(self) -> None:
         for failing in ("nothing", "dpkg-query", "sudo"):
             self.fake(failing, "exit 1")
-            self.assertIn("missing programs: g++ cmake ninja", self.run_tool("setup", 1))
+            self.assertIn("missing programs: g++ (16 or later) cmake (4.4 or later) ninja", self.run_tool("setup", 1))
 
     def test_missing_libraries_are_listed(self) -> None:
         self.fake_build_tools()
-        self.fake("cmake", "echo '  grid: needs libzstd-dev: run tools/setup' >&2; exit 1")
+        self.fake("cmake", "[ $1 != --version ] || { echo 4.4; exit; }\n"
+                           "echo '  grid: needs libzstd-dev: run tools/setup' >&2; exit 1")
         self.assertIn("missing libraries: libzstd-dev\n", self.run_tool("setup", 1))
 
     def test_installed_packages_come_before_conda_forge(self) -> None:
@@ -68,7 +71,7 @@ class SetupTest(FakeMachine):
 
     def test_conda_forge_replaces_an_old_compiler_once(self) -> None:
         self.fake_build_tools()
-        self.fake("g++", "echo 11")
+        self.fake("g++", "echo 15")
         self.fake("conda", 'mkdir -p "$5"')
         self.fake("ctest", 'echo "$PATH"')
         cache = self.root / "build/release/CMakeCache.txt"
@@ -106,6 +109,7 @@ class AptLockTest(FakeMachine):
         super().setUp()
         (self.root / ".deps/usr/include").mkdir(parents=True)
         (self.root / ".deps/usr/include/msgpack.hpp").touch()
+        self.fake_build_tools()
         self.fake("dpkg-query", "exit 1")
         self.fake("sudo", 'case $1 in env) exec "$@" ;; esac')
         self.fake("sleep", 'echo "sleep $1" >>"$HOME/calls"')
@@ -160,11 +164,68 @@ class AptLockTest(FakeMachine):
         self.assertTrue((self.root / "build/env.sh").exists())
 
 
+class ToolchainTest(FakeMachine):
+    """On a Debian that has all its packages."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        (self.root / ".deps/usr/include").mkdir(parents=True)
+        (self.root / ".deps/usr/include/msgpack.hpp").touch()
+        self.fake_build_tools()
+        self.fake("node", "echo v26.1.0")
+        self.fake("npm", 'mkdir -p "$3"; echo npm >>"$HOME/calls"')
+        self.fake("dpkg-query", "echo installed")
+        self.fake("ctest", 'g++ -c; echo "$LD_LIBRARY_PATH"')
+        (self.root / "calls").touch()
+
+    def fake_conda(self) -> None:
+        """Its compiler prints its arguments."""
+        self.fake("micromamba", """mkdir -p "$5/bin"; for last; do :; done; echo "$last" >>"$HOME/calls"
+            printf '#!/bin/sh\\necho "new g++ 16 $*"\\n' >"$5/bin/g++"; chmod +x "$5/bin/g++" """)
+
+    def test_recent_programs_need_no_choice(self) -> None:
+        self.assertEqual(self.run_tool("setup", 0, "--core"), "")
+        self.assertFalse((self.root / "build/env.sh").exists())
+
+    def test_an_old_program_without_conda_fails_with_both_remedies(self) -> None:
+        for program, old, needed in ("node", "v25.9.0", 26), ("cmake", "cmake version 4.3.9", 4.4), ("g++", "9", 16):
+            self.fake(program, f"echo {old}")
+            output = self.run_tool("setup", 1, "--tests")
+            self.assertIn(f"needs {program} {needed} or later: put it on the PATH, or put micromamba", output)
+
+    def test_only_the_old_program_comes_from_conda_forge_also_in_ci(self) -> None:
+        self.fake("g++", "echo 12")
+        self.fake_conda()
+        output = self.run_tool("test", 0, GRID_REQUIRE_PROGRAMS="1")
+        self.assertIn(f"new g++ 16 --sysroot=/ -c\n{self.root}/.cache/grid-conda/gxx/exposed\n", output)
+        self.assertEqual(self.calls(), ["gxx=16", "npm"])
+
+    def test_the_choice_lasts_until_the_machine_has_the_program(self) -> None:
+        self.fake("g++", "echo 12")
+        self.fake("node", "echo v18.0.0")
+        self.fake_conda()
+        self.run_tool("setup", 0, "--tests")
+        (cache := self.root / "build/release/CMakeCache.txt").touch()
+        self.run_tool("setup", 0, "--core", PATH=f"{self.root}/.cache/grid-conda/gxx/exposed:{self.root}/bin")
+        self.assertTrue(cache.exists())
+        self.fake_build_tools()
+        self.fake("node", "echo v26.1.0")
+        self.run_tool("setup", 0, "--core")
+        self.assertFalse(cache.exists() or (self.root / "build/env.sh").exists())
+
+    def test_other_versions_of_the_npm_packages_are_replaced(self) -> None:
+        for _ in range(2):
+            self.run_tool("setup", 0, "--tests")
+        (self.root / ".deps/npm/packages").write_text("eslint@9.39.1")
+        self.run_tool("setup", 0, "--tests")
+        self.assertEqual(self.calls(), ["npm", "npm"])
+
+
 class StepsTest(FakeMachine):
     def setUp(self) -> None:
         super().setUp()
-        for name in ("tools/setup", "tools/test", "tests/model/run", "bin/clang-format", *(
-                f"tools/dev/{name}" for name in ("block_device", "lint.py", "tidy", "docs", "headers", "alone"))):
+        for name in ("tools/setup", "tools/test", "tests/model/run", *(f"tools/dev/{name}" for name in (
+                "block_device", "format", "lint.py", "tidy", "docs", "headers", "alone"))):
             self.fake(name, f'echo {name} "$@" >>"$HOME/calls"', ".")
         self.fake("git")
         self.fake("changed", "echo changed.h", "tools/dev")
@@ -179,7 +240,7 @@ class StepsTest(FakeMachine):
 
     def test_ci_runs_the_tests_once_and_every_step_after_an_hour(self) -> None:
         self.run_tool("../.ci/run", 0, SECONDS="4000")
-        self.assertEqual([call for call in self.calls() if call.startswith("tools/test")], ["tools/test release"])
+        self.assertEqual([call for call in self.calls() if call.startswith("tools/test")], ["tools/test ci"])
         self.assertEqual(self.calls()[-2:], ["tools/dev/headers changed.h", "tools/dev/alone changed.h"])
 
     def test_no_exit_status_skips_a_step(self) -> None:
