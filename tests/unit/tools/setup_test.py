@@ -31,6 +31,7 @@ class FakeMachine(unittest.TestCase):
 
     def fake(self, name: str, body: str = "", folder: str = "bin") -> None:
         path = self.root / folder / name
+        path.unlink(missing_ok=True)  # a link would lead to the machine's own program
         path.write_text(f"#!/bin/sh\n{body}\n")
         path.chmod(0o755)
 
