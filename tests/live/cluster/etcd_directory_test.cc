@@ -6,6 +6,7 @@
 
 #include <sys/resource.h>
 #include <chrono>
+#include <set>
 #include <thread>
 
 #include "absl/cleanup/cleanup.h"
@@ -13,6 +14,7 @@
 #include "grid/directory/etcd_state_store.h"
 #include "grid/directory/internal/etcd/etcd_backend.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
+#include "grid/directory/internal/etcd/etcd_keys.h"
 #include "grid/loop/io_strand.h"
 #include "grid/testing/capture_log.h"
 #include "grid/testing/tcp_proxy.h"
@@ -195,8 +197,10 @@ class EtcdCaller {
 
   absl::Status Ask(const char* target, boost::json::object body, Duration limit = seconds(20)) {
     std::optional<absl::Status> answered;
-    gateway_->Ask(target, std::move(body), limit,
-                  [&](const auto& answer) { answered = answer.status(); });
+    gateway_->Ask(target, std::move(body), limit, [&](const auto& answer) {
+      answered = answer.status();
+      response = answer.value_or(boost::json::object());
+    });
     RunIo(
         io_, [&] { return answered.has_value(); }, limit + seconds(30));
     return answered.value_or(absl::InternalError("never completed"));
@@ -204,6 +208,7 @@ class EtcdCaller {
 
   const std::shared_ptr<testing::CaptureLog> log =
       std::make_shared<testing::CaptureLog>(RealClock());
+  boost::json::object response;  // to the last request
 
  private:
   asio::io_context io_;
@@ -432,6 +437,53 @@ TEST(EtcdPrefixTest, AClusterListsAndFlushesOnlyItsOwnKeys) {
   EXPECT_EQ(await(loaded).value(), "7");
   held.clear();
   clusters.clear();
+  io.restart();
+  io.run_for(milliseconds(100));
+}
+
+TEST(EtcdPrefixTest, AFlushRemovesItsKeysThatHaveNoLeaseOrNoSession) {
+  namespace keys = internal::etcd;
+  Etcd etcd;
+  EtcdCaller caller({.endpoints = {etcd.url()}});
+  StoppedAtEnd io;
+  ASSERT_TRUE(
+      RunIo(io, [&] { return caller.Ask("/v3/kv/range", keys::Range("a")).ok(); }, seconds(60)));
+  io.restart();
+  const auto write = [&](boost::json::object put) {
+    ASSERT_EQ(caller.Ask("/v3/kv/txn", keys::Transaction({}, {std::move(put)})), absl::OkStatus());
+  };
+  const auto held_in = [](const char* prefix) {
+    return keys::ValueText(prefix, "http://a:1", 1, 1, Holding::kExclusive, {}, 0);
+  };
+  for (const char* lease : {"7", "8"})
+    ASSERT_EQ(caller.Ask("/v3/lease/grant", {{"ID", lease}, {"TTL", "600"}}), absl::OkStatus());
+  constexpr uint64_t kCopies = 150;
+  for (uint64_t i = 0; i < kCopies; ++i)
+    write(keys::PutWithoutLease(absl::StrCat("grid/r/k/", i, "!"), held_in("grid/")));
+  write(keys::Put("grid/r/k/orphan!", held_in("grid/"), 7));
+  write(
+      keys::PutWithoutLease("grid/!member/http://a:1", R"({"incarnation":1,"lease":"8","ttl":2})"));
+  write(keys::PutWithoutLease("grid/!state/r/k/a", "a state"));
+  write(keys::PutWithoutLease("grid/r/k/note!", "of another program"));
+  write(keys::PutWithoutLease("grid/staging/r/k/a!", held_in("grid/staging/")));
+  write(keys::Put("grid/older/r/k/a!", R"({"member":"http://b:1"})", 8));
+
+  // The limit is too small for the first pages.
+  auto directory = *MakeEtcdDirectory({.endpoints = {etcd.url()}, .max_answer_bytes = 8000},
+                                      {.io = &io, .member = "http://c:1", .log = NullLog()});
+  testing::Probe<absl::StatusOr<uint64_t>> flushed;
+  directory->Flush(seconds(50), flushed.Handler());
+  ASSERT_TRUE(RunIo(io, [&] { return flushed.done(); }, seconds(60)));
+  EXPECT_EQ(flushed.value().value_or(0), kCopies + 1) << flushed.value().status();
+  ASSERT_EQ(caller.Ask("/v3/kv/range", keys::Range("grid/", "grid0")), absl::OkStatus());
+  std::set<std::string> left;
+  for (const boost::json::object& pair : keys::Pairs(caller.response))
+    left.insert(internal::EtcdBytes(pair, "key"));
+  left.erase("grid/!flush");
+  left.erase("grid/!member/http://c:1");
+  EXPECT_EQ(left, std::set<std::string>({"grid/!state/r/k/a", "grid/r/k/note!",
+                                         "grid/staging/r/k/a!", "grid/older/r/k/a!"}));
+  directory.reset();
   io.restart();
   io.run_for(milliseconds(100));
 }

@@ -88,8 +88,8 @@ class EtcdBackendTest : public ::testing::Test {
   void FlushUntilRevocation() {
     backend_->Flush(seconds(5), [this](const auto& count) { status_ = count.status(); });
     Answer({200, R"({"ID":"8"})"});
-    Answer({200, InTransaction(RangeWith(R"({"lease":"5","ttl":6})"))});
-    Answer({200, "{}"});  // its keys
+    Answer(
+        {200, InTransaction(RangeWithLease("p/!member/http://a:1", R"({"lease":"5","ttl":6})"))});
     EXPECT_EQ(http_->asked.back().body, R"({"ID":"5"})");
   }
   // Returns why a watch ends that has a snapshot of revision 9, and then receives `line`.
@@ -111,6 +111,10 @@ class EtcdBackendTest : public ::testing::Test {
 
   static std::string RangeWith(const std::string& value) {
     return R"({"kvs":[{"value":")" + EtcdBase64(value) + R"("}]})";
+  }
+  static std::string RangeWithLease(const std::string& key, const std::string& value) {
+    return absl::StrCat(R"({"kvs":[{"lease":"5","key":")", EtcdBase64(key), R"(","value":")",
+                        EtcdBase64(value), R"("}]})");
   }
   // The member's key has these revisions after OpenSession.
   static Said MemberKeyAt(int created = 3, int changed = 3) {
@@ -279,21 +283,21 @@ TEST_F(EtcdBackendTest, AFlushBlocksNamesForTheLongestLeaseOfAnySession) {
   OpenSession(1);
   EXPECT_THAT(http_->asked.back().body,
               HasSubstr(EtcdBase64(R"({"incarnation":1,"lease":"7","ttl":6})")));
-  const std::string found = R"({"responses":[{"response_range":{"kvs":[{"value":")" +
-                            EtcdBase64(R"({"lease":"5","ttl":60})") + R"("}]}})";
+  const std::string found =
+      InTransaction(RangeWithLease("p/!member/http://a:1", R"({"lease":"5","ttl":60})"));
   uint64_t removed = 0;
   backend_->Flush(seconds(5), [&](const auto& count) { removed = count.value(); });
   Answer({200, R"({"ID":"8"})"});
-  Answer({200, found + "]}"});
+  Answer({200, found});
   EXPECT_EQ(http_->asked.back().body, R"({"TTL":"60"})");
   Answer({200, R"({"ID":"9"})"});
   EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64(R"({"ttl":60})")));
-  Answer({200, found + "]}"});
-  Answer({200, absl::StrCat(R"({"keys":[")", EtcdBase64("p/!member/http://a:1"), R"(",")",
-                            EtcdBase64("p/r/k/a!"), R"("]})")});
+  Answer({200, found});
   EXPECT_EQ(http_->asked.back().target, "/v3/lease/revoke");
   Answer({200, "{}"});
   EXPECT_EQ(http_->asked.back().body, R"({"ID":"9"})");
+  Answer({200, R"({"result":{"TTL":"60"}})"});
+  Answer({200, RangeWithLease("p/r/k/a!", R"({"member":"http://a:1"})")});
   Answer({200, R"({"result":{"TTL":"60"}})"});
   EXPECT_EQ(removed, 1u);
 }

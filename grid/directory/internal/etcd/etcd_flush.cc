@@ -1,12 +1,17 @@
 // Flush of an EtcdBackend: takes every name from its holder.
 //
 // One transaction reads the sessions, and puts a key that blocks new registrations (etcd_keys.h). Then
-// the sessions' leases are revoked one by one, which deletes their registrations. It deletes no range,
-// because that would include the keys of any prefix that begins alike. The blocking key lasts for the
-// longest of the leases after the last session was revoked: by then every lease token has expired.
+// the sessions are removed, and the registrations of that moment are listed in pages, to count them and
+// to remove those that are left. A key is removed by revoking its lease. A key without one, as a mirror
+// or an export leaves it, is deleted. No range is deleted, because that would include the keys of any
+// prefix that begins alike. The blocking key lasts for the longest of the leases after the last one was
+// revoked: by then every lease token has expired.
 #include <algorithm>
 #include <boost/json/array.hpp>
+#include <optional>
+#include <set>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/etcd/etcd_backend.h"
@@ -14,6 +19,9 @@
 
 namespace grid::internal {
 namespace {
+
+constexpr size_t kMaxPageKeys = 2000;
+constexpr size_t kMaxDeletesPerTransaction = 64;  // etcd's default limit is 128
 
 // If `limit` ends it early, the next attempt does the rest. Its requests keep it alive.
 class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
@@ -53,38 +61,52 @@ class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
   }
 
   void OnBlocked(const json::object& answer) {
-    sessions_.clear();
+    const etcd::EtcdRange members = etcd::MemberRange(prefix_);
+    const std::vector<json::object> pairs = etcd::TransactionPairs(answer);
     int64_t longest = 0;
-    for (const json::object& pair : etcd::TransactionPairs(answer)) {
-      const json::object value = etcd::ValueObject(pair);
-      longest = std::max(longest, static_cast<int64_t>(JsonNumber(value, "ttl")));
-      std::string lease = JsonText(value, "lease");
-      if (!lease.empty()) sessions_.push_back(std::move(lease));
-    }
+    for (const json::object& pair : pairs)
+      longest = std::max(longest, static_cast<int64_t>(JsonNumber(etcd::ValueObject(pair), "ttl")));
     if (longest > ttl_s_) return Start(longest);
-    RevokeNext();
+    for (const json::object& pair : pairs) {
+      if (members.Contains(EtcdBytes(pair, "key")) && etcd::ValueObject(pair).contains("lease"))
+        NoteForRemoval(pair);
+    }
+    revision_ = etcd::Revision(answer);
+    unlisted_ = etcd::RangeOf(prefix_, Selector::Under(Path::Root()));
+    RemoveNext({});
+  }
+
+  void NoteForRemoval(const json::object& pair) {
+    const uint64_t lease = JsonNumber(pair, "lease");
+    if (lease == 0) {
+      to_delete_.push_back(EtcdBytes(pair, "key"));
+    } else if (leases_.insert(lease).second) {
+      to_revoke_.push_back(lease);
+    }
+  }
+
+  void RemoveNext(const json::object&) {
+    if (!to_revoke_.empty()) return RevokeNext();
+    if (to_delete_.empty()) {
+      // The leases were renewed until a moment ago, so the key must last for a lease from now.
+      return Ask("/v3/lease/keepalive", {{"ID", std::to_string(lease_)}}, &EtcdFlush::OnHeld);
+    }
+    json::array steps;
+    for (; !to_delete_.empty() && steps.size() < kMaxDeletesPerTransaction; to_delete_.pop_back())
+      steps.push_back(etcd::Delete(to_delete_.back()));
+    Ask("/v3/kv/txn", etcd::Transaction({}, std::move(steps)), &EtcdFlush::RemoveNext);
   }
 
   void RevokeNext() {
-    if (sessions_.empty()) {
-      // The sessions were renewed until a moment ago, so the key must last for a lease from now.
-      return Ask("/v3/lease/keepalive", {{"ID", std::to_string(lease_)}}, &EtcdFlush::OnHeld);
-    }
-    Ask("/v3/lease/timetolive", {{"ID", sessions_.back()}, {"keys", true}}, &EtcdFlush::OnKeys);
-  }
-
-  void OnKeys(const json::object& answer) {
-    for (const json::value& key : JsonArray(answer, "keys"))
-      removed_ += !EtcdBytes({{"key", key}}, "key").starts_with(prefix_ + etcd::kMark);
-    const std::string session = std::move(sessions_.back());
-    sessions_.pop_back();
-    gateway_.Ask("/v3/lease/revoke", {{"ID", session}}, deadline_ - gateway_.Now(),
+    const std::string lease = std::to_string(to_revoke_.back());
+    to_revoke_.pop_back();
+    gateway_.Ask("/v3/lease/revoke", {{"ID", lease}}, deadline_ - gateway_.Now(),
                  [self = shared_from_this()](const absl::StatusOr<json::object>& answer) {
-                   // One that has ended by itself is not found.
+                   // Ignore 'not found': the lease has expired, and etcd has deleted its keys.
                    if (!answer.ok() && !absl::IsNotFound(answer.status())) {
                      return self->done_(answer.status());
                    }
-                   self->RevokeNext();
+                   self->RemoveNext({});
                  });
   }
 
@@ -92,16 +114,63 @@ class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
     if (JsonNumber(JsonObject(answer, "result"), "TTL") == 0) {
       return done_(absl::UnavailableError("etcd: the flush took longer than a lease"));
     }
-    done_(removed_);
+    unlisted_.has_value() ? ListPage() : done_(removed_);
+  }
+
+  void ListPage() {
+    json::object request = etcd::Range(unlisted_->begin, unlisted_->end);
+    request["limit"] = std::to_string(page_keys_);
+    request["revision"] = std::to_string(revision_);
+    gateway_.Ask("/v3/kv/range", std::move(request), deadline_ - gateway_.Now(),
+                 [self = shared_from_this()](const absl::StatusOr<json::object>& page) {
+                   page.ok() ? self->OnPage(*page) : self->OnPageFailed(page.status());
+                 });
+  }
+
+  void OnPageFailed(const absl::Status& why) {
+    if (absl::IsResourceExhausted(why) && page_keys_ > 1) {
+      page_keys_ = std::max<size_t>(page_keys_ / 8, 1);
+      return ListPage();
+    }
+    // etcd has compacted the list's revision, so the next attempt must begin again.
+    done_(absl::IsOutOfRange(why) ? absl::UnavailableError(why.message()) : why);
+  }
+
+  void OnPage(const json::object& page) {
+    const std::vector<json::object> pairs = etcd::Pairs(page);
+    for (const json::object& pair : pairs) {
+      if (!IsOwnRegistration(pair)) continue;
+      ++removed_;
+      NoteForRemoval(pair);
+    }
+    if (pairs.empty() || !JsonTrue(page, "more")) {
+      unlisted_.reset();
+    } else {
+      unlisted_->begin = EtcdBytes(pairs.back(), "key") + '\0';
+    }
+    RemoveNext({});
+  }
+
+  bool IsOwnRegistration(const json::object& pair) const {
+    const json::object value = etcd::ValueObject(pair);
+    if (!value.contains("member") || !etcd::EntryOf(prefix_, pair).has_value()) return false;
+    // Spare an unknown lease unless the key states our prefix, because it may be another cluster's.
+    const uint64_t lease = JsonNumber(pair, "lease");
+    return lease == 0 || leases_.contains(lease) || value.contains("prefix_bytes");
   }
 
   EtcdGateway& gateway_;
   const std::string prefix_;
   const TimePoint deadline_;
   DirectoryBackend::Done<uint64_t> done_;
-  uint64_t lease_ = 0;                 // of the key
-  int64_t ttl_s_ = 0;                  // of that lease
-  std::vector<std::string> sessions_;  // leases that are still to be revoked
+  uint64_t lease_ = 0;     // of the blocking key
+  int64_t ttl_s_ = 0;      // of that lease
+  uint64_t revision_ = 0;  // at which that key was put
+  std::optional<etcd::EtcdRange> unlisted_;
+  size_t page_keys_ = kMaxPageKeys;
+  std::set<uint64_t> leases_;  // all that were found
+  std::vector<uint64_t> to_revoke_;
+  std::vector<std::string> to_delete_;
   uint64_t removed_ = 0;
 };
 

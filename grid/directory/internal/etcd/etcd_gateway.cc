@@ -30,8 +30,7 @@ constexpr char kEtcdIsFull[] = "etcd has reached a limit";
 // second lease would be nobody's.
 bool Idempotent(std::string_view target) {
   return target == "/v3/kv/range" || target == "/v3/lease/keepalive" ||
-         target == "/v3/lease/revoke" || target == "/v3/lease/timetolive" ||
-         target == "/v3/auth/authenticate";
+         target == "/v3/lease/revoke" || target == "/v3/auth/authenticate";
 }
 
 // gRPC's codes are absl's. An error that says nothing may pass.
