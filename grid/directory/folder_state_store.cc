@@ -9,8 +9,6 @@
 // holder fails there, or the later one deletes the earlier one's draft, whose rename then fails. So
 // no holder waits for another, and a holder that hangs can't commit after a later Load.
 #include <fcntl.h>
-#include <sys/stat.h>
-#include <sys/types.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -38,7 +36,6 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "grid/base/text_file.h"
 #include "grid/directory/internal/state_folders.h"
 #include "grid/directory/internal/state_record.h"
 #include "grid/directory/state_store.h"
@@ -47,7 +44,6 @@ namespace grid {
 namespace {
 
 namespace fs = std::filesystem;
-using internal::ReadFolderId;
 using internal::StateRecord;
 
 // No segment of a name begins so: what belongs to a name is beside the folders of longer ones.
@@ -75,89 +71,45 @@ std::string CapitalsOf(const std::string& text) {
 }
 
 // StoreFolder: finds the folder of a name's state, and makes sure that it is the store's own and that
-// name's alone. It keeps no descriptor, which would block an unmount. Thread-safe; it waits for the disk.
+// name's alone. Thread-safe; it waits for the disk.
 class StoreFolder {
  public:
-  // `path` has passed OpenStateFolder and AbsolutePath.
-  explicit StoreFolder(fs::path path);
+  explicit StoreFolder(std::shared_ptr<internal::FolderIdentity> identity)
+      : identity_(std::move(identity)), path_(identity_->path()) {}
 
   // kUnavailable while the path leads to another folder, such as the bare mount point.
-  absl::Status CheckIsOwn();
+  absl::Status CheckIsOwn() { return identity_->Check().status(); }
   // The result may not exist yet. It has the errors of CheckIsOwn.
   absl::StatusOr<fs::path> Of(const Name& name);
 
  private:
-  using Inode = std::pair<dev_t, ino_t>;
-
-  std::optional<Inode> InodeAtPath() const;
   // Makes the folders of `name`. False if one of them was made for a name in other letter case.
-  absl::StatusOr<bool> HasSpellingOf(const Name& name);
+  absl::StatusOr<bool> HasSpellingOf(const Name& name, uint64_t mount);
 
+  const std::shared_ptr<internal::FolderIdentity> identity_;
   const fs::path path_;
   std::mutex mutex_;
-  // Either identifies the folder: a new mount keeps the id, and a deleted id leaves the inode.
-  std::optional<Inode> inode_ ABSL_GUARDED_BY(mutex_);
-  std::string id_ ABSL_GUARDED_BY(mutex_);
-  // The folder has no states, and none was asked for. It may be a mount point that awaits its mount.
-  bool unused_ ABSL_GUARDED_BY(mutex_) = true;
   // Where letter case is ignored: the last segment of each folder as the disk spells it, by its
   // relative path in lower case.
   absl::flat_hash_map<std::string, std::string> spellings_ ABSL_GUARDED_BY(mutex_);
+  uint64_t mount_ ABSL_GUARDED_BY(mutex_) = 0;  // on which they were read
 };
 
-StoreFolder::StoreFolder(fs::path path)
-    : path_(std::move(path)), inode_(InodeAtPath()), id_(ReadFolderId(path_).value_or("")) {
-  std::error_code error;
-  for (fs::directory_iterator entry(path_, error), end; unused_ && !error && entry != end;
-       entry.increment(error)) {
-    unused_ = entry->path().filename().string().starts_with('!');
-  }
-}
-
-std::optional<StoreFolder::Inode> StoreFolder::InodeAtPath() const {
-  struct stat status = {};
-  if (stat(path_.c_str(), &status) != 0) return std::nullopt;
-  return Inode(status.st_dev, status.st_ino);
-}
-
-absl::Status StoreFolder::CheckIsOwn() {
-  const std::optional<Inode> inode = InodeAtPath();
-  if (!inode.has_value()) return FileError("open the state folder", path_, errno);
-  const std::lock_guard lock(mutex_);
-  if (inode != inode_) {
-    const absl::StatusOr<std::string> id = ReadFolderId(path_);
-    // A new volume has no id. Neither has a bare mount point, but that shares its parent's device.
-    struct stat parent = {};
-    const bool new_volume = absl::IsNotFound(id.status()) &&
-                            stat((path_ / "").parent_path().parent_path().c_str(), &parent) == 0 &&
-                            parent.st_dev != inode->first;
-    if (unused_ ? !id.ok() && !new_volume : !id.ok() || *id != id_) {
-      return absl::UnavailableError(absl::StrCat(
-          path_.string(),
-          " is no longer the state folder that was opened: mount that one again, or restart this "
-          "program to use the new one"));
-    }
-    inode_ = inode;
-    id_ = id.value_or("");
-    spellings_.clear();
-  }
-  unused_ = false;
-  return absl::OkStatus();
-}
-
 absl::StatusOr<fs::path> StoreFolder::Of(const Name& name) {
-  if (absl::Status own = CheckIsOwn(); !own.ok()) return own;
+  const absl::StatusOr<uint64_t> mount = identity_->Check();
+  if (!mount.ok()) return mount.status();
   const fs::path folder = path_ / name.text();
   // Test for !ID, because it matches the file !id only where letter case is ignored.
   if (std::error_code ignored; !fs::exists(path_ / "!ID", ignored)) return folder;
-  const absl::StatusOr<bool> is_first = HasSpellingOf(name);
+  const absl::StatusOr<bool> is_first = HasSpellingOf(name, *mount);
   if (!is_first.ok()) return is_first.status();
   return *is_first ? folder : folder / ("!case-" + CapitalsOf(name.text()));
 }
 
-absl::StatusOr<bool> StoreFolder::HasSpellingOf(const Name& name) {
+absl::StatusOr<bool> StoreFolder::HasSpellingOf(const Name& name, uint64_t mount) {
   const std::lock_guard lock(mutex_);
-  if (spellings_.size() > kMaxSpellings) spellings_.clear();
+  if (std::exchange(mount_, mount) != mount || spellings_.size() > kMaxSpellings)
+    spellings_.clear();
   fs::path parent = path_;
   std::string key;
   for (const absl::string_view part : absl::StrSplit(name.text(), '/')) {
@@ -299,10 +251,10 @@ uint64_t MaxBytesWaitingForDisk() {
 
 class FolderStateStore final : public internal::RecordStore {
  public:
-  FolderStateStore(fs::path folder, std::shared_ptr<asio::io_context> threads)
+  explicit FolderStateStore(internal::OpenedFolder folder)
       : RecordStore(MaxBytesWaitingForDisk()),
-        folder_(std::move(folder)),
-        threads_(std::move(threads)) {
+        folder_(std::move(folder.identity)),
+        threads_(std::move(folder.threads)) {
     for (int i = 0; i < 256; ++i) strands_.push_back(asio::make_strand(*threads_));
   }
   // Waits for this store's changes, because other stores may keep the threads running.
@@ -363,12 +315,9 @@ class FolderStateStore final : public internal::RecordStore {
 }  // namespace
 
 absl::StatusOr<std::shared_ptr<StateStore>> MakeFolderStateStore(const std::string& folder) {
-  std::error_code error;
-  fs::create_directories(folder, error);
-  if (error) return FileError("make", folder, error.value());
-  absl::StatusOr<std::shared_ptr<asio::io_context>> threads = internal::OpenStateFolder(folder);
-  if (!threads.ok()) return threads.status();
-  return std::make_shared<FolderStateStore>(internal::AbsolutePath(folder), *std::move(threads));
+  absl::StatusOr<internal::OpenedFolder> opened = internal::OpenStateFolder(folder);
+  if (!opened.ok()) return opened.status();
+  return std::make_shared<FolderStateStore>(*std::move(opened));
 }
 
 }  // namespace grid

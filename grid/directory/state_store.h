@@ -89,6 +89,9 @@ std::shared_ptr<StateStore> MakeMemoryStateStore();
 // States wait for as long as the disk takes, up to the size of the machine's memory or 4 GiB, whichever
 // is more. Further ones give kResourceExhausted.
 //
+// In an isolated actor's process, a folder that its member has open must be that very folder: nothing is
+// made, and loads and saves fail with kUnavailable while the path leads to another.
+//
 // The stores of one folder share four threads. The members of a cluster warn if one path leads to different
 // folders; NodeOptions::may_differ turns that off.
 absl::StatusOr<std::shared_ptr<StateStore>> MakeFolderStateStore(const std::string& folder);

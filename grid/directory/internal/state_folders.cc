@@ -3,18 +3,22 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include <array>
 #include <boost/asio/executor_work_guard.hpp>
 #include <cerrno>
 #include <chrono>
+#include <cstdlib>
 #include <filesystem>
 #include <mutex>
+#include <optional>
 #include <random>
+#include <set>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "grid/base/text_file.h"
 #include "handlers/internal/resources.h"
 
@@ -23,6 +27,10 @@ namespace {
 
 // Limit the number and the paths of the kept ids, because a member sends them to all others.
 constexpr size_t kMaxFolderIds = 8, kMaxFolderPathBytes = 255;
+
+constexpr char kPinsVariable[] = "GRID_STATE_FOLDERS";
+// Linux starts no program with a variable above 128 KiB. This much holds some hundreds of folders.
+constexpr size_t kMaxPinBytes = 64 << 10;
 
 constexpr std::chrono::seconds kShortestRereadInterval{1};
 
@@ -87,7 +95,22 @@ struct OpenedFolders {
   // The key includes the process id, because a forked child must start threads of its own.
   std::map<std::pair<pid_t, std::string>, std::weak_ptr<DiskThreads>> threads;
   std::map<std::string, KnownFolder> known;
+  std::vector<std::pair<std::string, std::weak_ptr<FolderIdentity>>>
+      identities;  // the oldest first
 };
+
+// The identity that the member has pinned for `path`, if this process is one of its isolated actors.
+std::optional<std::string> PinOfMember(const std::string& path) {
+  const char* const variable = std::getenv(kPinsVariable);
+  const std::vector<std::string> words = absl::StrSplit(variable != nullptr ? variable : "", ',');
+  // Compare the process ids, because the actor's own children inherit the variable.
+  if (words[0] != std::to_string(getppid())) return std::nullopt;
+  const std::string start = absl::WebSafeBase64Escape(path) + ":";
+  for (const std::string& word : words) {
+    if (word.starts_with(start)) return word.substr(start.size());
+  }
+  return std::nullopt;
+}
 
 void RereadFolder(const std::string& path) {
   OpenedFolders& opened = OpenedFolders::OfProcess();
@@ -98,7 +121,12 @@ void RereadFolder(const std::string& path) {
   // Replace an id only at the second miss, because a restore may be about to bring it back.
   const bool make_id = in_use && known.lacks_id;
   const bool had_id = !known.id.empty();
+  const auto identities = opened.identities;
   lock.unlock();
+  for (const auto& [other, weak] : identities) {
+    if (const auto identity = weak.lock(); identity != nullptr && other == path)
+      identity->Observe();
+  }
   // Write nothing into a bare mount point, because some file systems mount only on an empty folder.
   std::error_code ignored;
   const absl::StatusOr<std::string> found =
@@ -117,39 +145,54 @@ void RereadFolder(const std::string& path) {
 
 }  // namespace
 
-absl::StatusOr<std::shared_ptr<boost::asio::io_context>> OpenStateFolder(
-    const std::string& folder) {
+absl::StatusOr<OpenedFolder> OpenStateFolder(const std::string& folder) {
   const std::string path = NormalFolderPath(folder);
+  const std::optional<std::string> pinned = PinOfMember(path);
+  std::error_code error;
+  if (!pinned.has_value()) std::filesystem::create_directories(folder, error);
+  if (error)
+    return absl::UnavailableError(absl::StrCat("can't make ", folder, ": ", error.message()));
   OpenedFolders& opened = OpenedFolders::OfProcess();
   std::unique_lock lock(opened.mutex);
   std::erase_if(opened.threads, [](const auto& entry) { return entry.second.expired(); });
   std::weak_ptr<DiskThreads>& known = opened.threads[{getpid(), path}];
   std::shared_ptr<DiskThreads> threads = known.lock();
-  if (threads == nullptr) {
+  const bool is_first = threads == nullptr;
+  if (is_first) {
     threads = std::make_shared<DiskThreads>();
     if (absl::Status started = threads->Start(); !started.ok()) return started;
     known = threads;
-    // Read the id without the lock, so that a hung disk delays no status report.
-    lock.unlock();
-    const absl::StatusOr<std::string> found = InspectFolder(path, /*make_id=*/true);
-    lock.lock();
-    if (opened.known.size() < kMaxFolderIds && path.size() <= kMaxFolderPathBytes)
-      opened.known.try_emplace(path);
-    if (found.ok() && opened.known.contains(path)) opened.known[path].id = *found;
   }
-  return std::shared_ptr<boost::asio::io_context>(threads, &threads->io);
+  // Read the disk without the lock, so that a hung one delays no status report.
+  lock.unlock();
+  const std::shared_ptr<boost::asio::io_context> io(threads, &threads->io);
+  if (pinned.has_value())
+    return OpenedFolder{io, std::make_shared<FolderIdentity>(AbsolutePath(folder), *pinned)};
+  const absl::StatusOr<std::string> found = InspectFolder(path, /*make_id=*/is_first);
+  auto identity = std::make_shared<FolderIdentity>(AbsolutePath(folder));
+  lock.lock();
+  if (opened.known.size() < kMaxFolderIds && path.size() <= kMaxFolderPathBytes)
+    opened.known.try_emplace(path);
+  if (is_first && found.ok() && opened.known.contains(path)) opened.known[path].id = *found;
+  std::erase_if(opened.identities, [](const auto& entry) { return entry.second.expired(); });
+  opened.identities.emplace_back(path, identity);
+  return OpenedFolder{io, std::move(identity)};
 }
 
-absl::StatusOr<std::string> ReadFolderId(const std::string& folder) {
-  const std::string path = folder + "/!id";
-  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (file < 0 && (errno == ENOENT || errno == ENOTDIR)) return absl::NotFoundError(path);
-  if (file < 0) return absl::UnavailableError(path);
-  std::array<char, 64> id = {};
-  const ssize_t size = read(file, id.data(), id.size());
-  close(file);
-  if (size <= 0) return absl::UnavailableError(path);
-  return std::string(id.data(), static_cast<size_t>(size));
+std::string PinStateFolders() {
+  OpenedFolders& opened = OpenedFolders::OfProcess();
+  std::unique_lock lock(opened.mutex);
+  const auto identities = opened.identities;
+  lock.unlock();
+  std::string variable = absl::StrCat(kPinsVariable, "=", getpid());
+  std::set<std::string> pinned;
+  for (const auto& [path, weak] : identities) {
+    const std::shared_ptr<FolderIdentity> identity = weak.lock();
+    if (identity == nullptr || variable.size() > kMaxPinBytes || !pinned.insert(path).second)
+      continue;
+    absl::StrAppend(&variable, ",", absl::WebSafeBase64Escape(path), ":", identity->Pin());
+  }
+  return variable;
 }
 
 std::string NormalFolderPath(const std::string& folder) {

@@ -9,17 +9,24 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "grid/directory/internal/folder_identity.h"
 
 namespace grid::internal {
 
 // The folder has lost its id, and takes no new one.
 inline constexpr char kMissingFolderId[] = "missing";
 
-// Notes the folder's id, and returns the context of the threads that wait for its disk. The last
-// owner joins them.
-absl::StatusOr<std::shared_ptr<boost::asio::io_context>> OpenStateFolder(const std::string& folder);
-// kNotFound only if the folder or its id does not exist.
-absl::StatusOr<std::string> ReadFolderId(const std::string& folder);
+struct OpenedFolder {
+  std::shared_ptr<boost::asio::io_context>
+      threads;  // that wait for its disk; the last owner joins them
+  std::shared_ptr<FolderIdentity> identity;
+};
+
+// Makes the folder and its id if they are missing, and notes that id. In an isolated actor's process it
+// makes nothing for a folder that the member has pinned, and returns the member's identity.
+absl::StatusOr<OpenedFolder> OpenStateFolder(const std::string& folder);
+// NAME=VALUE for the environment of an isolated actor's process: the identities of the open folders.
+std::string PinStateFolders();
 // The absolute path without dots and a final slash. Symbolic links stay, because they differ by machine.
 std::string NormalFolderPath(const std::string& folder);
 // The ids of the first folders that were opened, by that path, as they were last read. An id is empty if

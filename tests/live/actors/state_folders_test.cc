@@ -111,6 +111,29 @@ TEST(StateFoldersTest, AStoreFailsWhileItsFolderIsUnmounted_AndWorksAfterANewMou
   });
 }
 
+TEST(StateFoldersTest, AnotherIdAtTheSameInodeIsAnotherFolder) {
+  InOwnProcess([](const std::string& folder) {
+    const auto store = *MakeFolderStateStore(folder);
+    Require(Saves(*store, "r/k/a", "7"));
+    const std::string id = IdOf(folder);
+    std::ofstream(folder + "/!id") << "of another volume";
+    Require(!Saves(*store, "r/k/a", "8"));
+    std::ofstream(folder + "/!id") << id;
+    Require(Loaded(*store, "r/k/a") == "7");
+  });
+}
+
+TEST(StateFoldersTest, AnIdleStoreKeepsItsFolderWhoseIdIsDeletedAndReplaced) {
+  InOwnProcess([](const std::string& folder) {
+    const auto store = *MakeFolderStateStore(folder);
+    Require(Saves(*store, "r/k/a", "7"));
+    const std::string id = IdOf(folder);
+    fs::remove(folder + "/!id");
+    Await([&] { return IdOf(folder) != id; });
+    Require(Loaded(*store, "r/k/a") == "7");
+  });
+}
+
 TEST(StateFoldersTest, AnUnusedStoreTakesTheFolderThatIsMountedLate) {
   InOwnProcess([](const std::string& folder) {
     Require(Saves(**MakeFolderStateStore(folder + ".shared"), "r/k/a", "7"));

@@ -20,6 +20,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "grid/directory/internal/state_folders.h"
 #include "grid/loop/io_strand.h"
 #include "handlers/delivery.h"
 
@@ -184,8 +185,15 @@ absl::Status IsolatedProcess::Spawn(int& fd) {
   if (plugin_ != nullptr && !is_script) words.push_back(plugin_->path);
   std::vector<char*> argv(words.size() + 1, nullptr);
   std::transform(words.begin(), words.end(), argv.begin(), [](auto& word) { return word.data(); });
+  // Put this variable first, because getenv takes the first, and ours may have one of that name.
+  std::string folders = PinStateFolders();
+  std::vector<char*> variables = {folders.data()};
+  for (char** variable = environ; variable != nullptr && *variable != nullptr; ++variable)
+    variables.push_back(*variable);
+  variables.push_back(nullptr);
   pid_t pid = 0;
-  const int error = posix_spawn(&pid, program.c_str(), &actions, &attributes, argv.data(), environ);
+  const int error =
+      posix_spawn(&pid, program.c_str(), &actions, &attributes, argv.data(), variables.data());
   posix_spawn_file_actions_destroy(&actions);
   posix_spawnattr_destroy(&attributes);
   close(pair[1]);

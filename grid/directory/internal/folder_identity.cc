@@ -1,0 +1,110 @@
+#include "grid/directory/internal/folder_identity.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+
+namespace grid::internal {
+
+absl::StatusOr<std::string> ReadFolderId(const std::string& folder, int flags) {
+  const std::string path = folder + "/!id";
+  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC | flags);
+  if (file < 0 && (errno == ENOENT || errno == ENOTDIR)) return absl::NotFoundError(path);
+  if (file < 0) return absl::UnavailableError(path);
+  std::array<char, 64> id = {};
+  const ssize_t size = read(file, id.data(), id.size());
+  close(file);
+  if (size <= 0) return absl::UnavailableError(path);
+  return std::string(id.data(), static_cast<size_t>(size));
+}
+
+FolderIdentity::FolderIdentity(std::filesystem::path path)
+    : path_(std::move(path)),
+      inode_(InodeAt(path_).value_or(Inode())),
+      id_(ReadFolderId(path_).value_or("")),
+      lacks_id_(id_.empty()) {
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(path_, error), end;
+       unused_ && !error && entry != end; entry.increment(error)) {
+    unused_ = entry->path().filename().string().starts_with('!');
+  }
+}
+
+FolderIdentity::FolderIdentity(std::filesystem::path path, std::string_view pinned)
+    : path_(std::move(path)), unused_(false) {
+  const std::vector<std::string> words = absl::StrSplit(std::string(pinned), '.');
+  // A text that can't be read leaves an identity that matches no folder.
+  if (words.size() != 5 || !absl::SimpleAtoi(words[0], &inode_.device) ||
+      !absl::SimpleAtoi(words[1], &inode_.number) || !absl::SimpleAtoi(words[2], &inode_.birth) ||
+      !absl::SimpleAtob(words[3], &lacks_id_) || !absl::WebSafeBase64Unescape(words[4], &id_)) {
+    inode_ = {};
+  }
+}
+
+std::string FolderIdentity::Pin() {
+  std::unique_lock lock(mutex_);
+  if (unused_) {
+    lock.unlock();
+    Check().IgnoreError();
+    lock.lock();
+  }
+  return absl::StrCat(inode_.device, ".", inode_.number, ".", inode_.birth, ".", lacks_id_, ".",
+                      absl::WebSafeBase64Escape(id_));
+}
+
+std::optional<FolderIdentity::Inode> FolderIdentity::InodeAt(const std::filesystem::path& path) {
+  struct statx status = {};
+  if (statx(AT_FDCWD, path.c_str(), 0, STATX_INO | STATX_BTIME, &status) != 0) return std::nullopt;
+  if ((status.stx_mask & STATX_BTIME) == 0) status.stx_btime = {};
+  return Inode{.device = uint64_t{status.stx_dev_major} << 32 | status.stx_dev_minor,
+               .number = status.stx_ino,
+               .birth = static_cast<uint64_t>(status.stx_btime.tv_sec) * 1'000'000'000 +
+                        status.stx_btime.tv_nsec};
+}
+
+absl::StatusOr<uint64_t> FolderIdentity::Check() { return Compare(/*uses=*/true); }
+
+absl::StatusOr<uint64_t> FolderIdentity::Compare(bool uses) {
+  const std::optional<Inode> inode = InodeAt(path_);
+  if (!inode.has_value()) {
+    return absl::UnavailableError(absl::StrCat("can't open the state folder ", path_.string(), ": ",
+                                               std::generic_category().message(errno)));
+  }
+  const absl::StatusOr<std::string> id = ReadFolderId(path_, O_NONBLOCK);
+  const bool lacks_id = absl::IsNotFound(id.status());
+  // A new volume has no id. Neither has a bare mount point, but that shares its parent's device.
+  const bool new_volume =
+      lacks_id &&
+      InodeAt((path_ / "").parent_path().parent_path()).value_or(*inode).device != inode->device;
+
+  const std::lock_guard lock(mutex_);
+  const bool same_inode = *inode == inode_, same_id = id.ok() && *id == id_;
+  if (!same_id && !(same_inode && (lacks_id_ || !id.ok()))) {
+    if (!unused_ || !(id.ok() || new_volume)) {
+      return absl::UnavailableError(absl::StrCat(
+          path_.string(),
+          " is no longer the state folder that was opened: mount that one again, or restart this "
+          "program to use the new one"));
+    }
+    id_.clear();
+  }
+  if (!same_inode) ++mounts_;
+  inode_ = *inode;
+  if (id.ok()) id_ = *id;
+  if (id.ok() || lacks_id) lacks_id_ = lacks_id;
+  if (uses) unused_ = false;
+  return mounts_;
+}
+
+}  // namespace grid::internal

@@ -1,0 +1,66 @@
+// FolderIdentity: recognizes the folder that a state store has opened, while others may take its path.
+//
+// The folder's id identifies it, because a new mount keeps that. The kernel reuses the numbers of devices
+// and inodes, so these count only while the id is missing, and until the folder has a new one. No
+// descriptor stays open, which would block an unmount. Thread-safe.
+#ifndef GRID_GRID_DIRECTORY_INTERNAL_FOLDER_IDENTITY_H_
+#define GRID_GRID_DIRECTORY_INTERNAL_FOLDER_IDENTITY_H_
+
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/status/statusor.h"
+
+namespace grid::internal {
+
+// kNotFound only if the folder or its id does not exist. `flags` are further ones for open.
+absl::StatusOr<std::string> ReadFolderId(const std::string& folder, int flags = 0);
+
+class FolderIdentity {
+ public:
+  // That of the folder which is at the absolute `path` now.
+  explicit FolderIdentity(std::filesystem::path path);
+  // That which another process has described with Pin. It reads nothing.
+  FolderIdentity(std::filesystem::path path, std::string_view pinned);
+
+  const std::filesystem::path& path() const { return path_; }
+
+  // Before and after each use of the folder. Returns a number that changes with each new mount, or
+  // kUnavailable while the path leads to another folder, such as the bare mount point. It waits for the disk.
+  absl::StatusOr<uint64_t> Check();
+  // The same without a use, to notice that the id was deleted before a new one is written.
+  void Observe() { Compare(/*uses=*/false).IgnoreError(); }
+  // Counts as a use, and returns a text without commas and spaces. It waits for the disk only before the
+  // first use.
+  std::string Pin();
+
+ private:
+  struct Inode {
+    uint64_t device = 0, number = 0;
+    uint64_t birth = 0;  // in ns; 0 if the file system does not record it
+
+    bool operator==(const Inode&) const = default;
+  };
+
+  static std::optional<Inode> InodeAt(const std::filesystem::path& path);
+  absl::StatusOr<uint64_t> Compare(bool uses);
+
+  const std::filesystem::path path_;
+  std::mutex mutex_;  // never held while waiting for the disk
+  Inode inode_ ABSL_GUARDED_BY(mutex_);
+  std::string id_ ABSL_GUARDED_BY(mutex_);
+  bool lacks_id_ ABSL_GUARDED_BY(mutex_) = true;  // at the last look
+  // The folder has no states, and none was asked for. It may be a mount point that awaits its mount.
+  bool unused_ ABSL_GUARDED_BY(mutex_) = true;
+  uint64_t mounts_ ABSL_GUARDED_BY(mutex_) = 0;
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_DIRECTORY_INTERNAL_FOLDER_IDENTITY_H_
