@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cmath>
 #include <fstream>
+#include <limits>
 #include <numeric>
 #include <sstream>
 #include <system_error>
@@ -162,9 +163,13 @@ std::optional<Resources::Quota> Resources::CpuQuota() const {
   return least;
 }
 
+double Resources::QuotaCores() const {
+  const std::optional<Quota> quota = CpuQuota();
+  return quota.has_value() ? quota->cores : std::numeric_limits<double>::infinity();
+}
+
 size_t Resources::Cores() const {
-  auto cores = static_cast<double>(cpus_.size());
-  if (const std::optional<Quota> quota = CpuQuota()) cores = std::min(cores, quota->cores);
+  const double cores = std::min(static_cast<double>(cpus_.size()), QuotaCores());
   return static_cast<size_t>(std::max(std::ceil(cores), 1.0));
 }
 

@@ -34,6 +34,8 @@ class Resources {
 
   // At least 1. A quota is rounded up.
   size_t Cores() const;
+  // The smallest quota of the cgroups, in cores; infinite if there is none.
+  double QuotaCores() const;
   CpuTime CpuUsed() const;
   // 0 to 1, of the machine's memory or of a cgroup's limit, whichever is fuller. Page cache that
   // the kernel can evict counts as free.

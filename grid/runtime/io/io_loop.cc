@@ -27,12 +27,14 @@ void IoLoop::Probe() {
 
 IoLoops::IoLoops(int threads, std::chrono::microseconds poll_budget) {
   made_.Set();
+  const double quota_cores = internal::Resources().QuotaCores();
   for (int i = 0; i < threads; ++i) {
     // One thread runs each: the hint makes the io_context skip wake-ups it would need for more.
     owned_.push_back(std::make_unique<asio::io_context>(1));
     IoStrand::Of(*owned_.back()).AssumeOneThread();
-    runners_.push_back(std::make_unique<LoopRunner>(
-        *owned_.back(), poll_budget, [this](std::string_view line) { OnException(line); }));
+    runners_.push_back(
+        std::make_unique<LoopRunner>(*owned_.back(), poll_budget, quota_cores,
+                                     [this](std::string_view line) { OnException(line); }));
     loops_.push_back(
         std::make_unique<IoLoop>(*owned_.back(), loops_.size(), &runners_.back()->meter()));
   }

@@ -16,6 +16,8 @@ namespace {
 
 constexpr Duration kAtOnce{1};
 
+constinit std::atomic<int> running_loops = 0;  // of the process
+
 bool IsAway(uint64_t trips) { return trips % 2 == 1; }
 
 // In a longer round of polling, another thread has had the core for the rest of the time.
@@ -43,12 +45,13 @@ PollResult PollForEvents(boost::asio::io_context& io, TimePoint begin, Duration 
 }  // namespace
 
 LoopRunner::LoopRunner(boost::asio::io_context& io, std::chrono::microseconds poll_budget,
-                       std::function<void(std::string_view)> log)
-    : io_(io), poll_budget_(poll_budget), log_(std::move(log)) {}
+                       double quota_cores, std::function<void(std::string_view)> log)
+    : io_(io), poll_budget_(poll_budget), quota_cores_(quota_cores), log_(std::move(log)) {}
 
 void LoopRunner::Start() {
   guard_.emplace(io_.get_executor());
   first_ = internal::NamedThread("grid-io", [this] { Serve(/*has_loop=*/true); });
+  ++running_loops;
 }
 
 void LoopRunner::Stop() {
@@ -57,7 +60,10 @@ void LoopRunner::Stop() {
     if (stopping_.exchange(true)) return;
   }
   io_.stop();
-  if (first_.joinable()) first_.join();
+  if (first_.joinable()) {
+    first_.join();
+    --running_loops;
+  }
   if (second_.joinable()) second_.join();
   if (timer_ >= 0) close(timer_);
   guard_.reset();
@@ -113,12 +119,16 @@ bool LoopRunner::RunLoop() {
     io_.restart();
     runs_.store(runs() + 1, std::memory_order_relaxed);
     if (stopping_) return false;
-    poll_trial_.polls() ? RunAwake() : RunPolling(io_, poll_budget_, poll_history_, meter_);
+    Polls() ? RunAwake() : RunPolling(io_, poll_budget_, poll_history_, meter_);
   }
 }
 
+bool LoopRunner::HasQuotaToPoll() const {
+  return running_loops.load(std::memory_order_relaxed) + 1 <= quota_cores_;
+}
+
 void LoopRunner::CountRead(uint64_t bytes) {
-  if (poll_budget_.count() != 0) return;
+  if (poll_budget_.count() != 0 || !HasQuotaToPoll()) return;
   const bool polled = poll_trial_.polls();
   poll_trial_.AddRead(bytes);
   poll_trial_.Advance(std::chrono::steady_clock::now());
@@ -132,7 +142,7 @@ void LoopRunner::RunAwake() {
     sched_yield();
     poll_trial_.AddYield(begin, std::chrono::steady_clock::now());
   };
-  while (poll_trial_.polls() && !io_.stopped()) {
+  while (Polls() && !io_.stopped()) {
     const TimePoint begin = std::chrono::steady_clock::now();
     if (!PollForEvents(io_, begin, PollTrial::kBudget, meter_, yield).found) io_.run_one();
   }

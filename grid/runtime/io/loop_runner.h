@@ -111,7 +111,8 @@ class LoopRunner final : private BlockingTurns {
   };
 
   // `log` gets a line for each exception that leaves io_context::run, on either thread.
-  LoopRunner(boost::asio::io_context& io, std::chrono::microseconds poll_budget,
+  // `quota_cores` is the CPU quota of the process.
+  LoopRunner(boost::asio::io_context& io, std::chrono::microseconds poll_budget, double quota_cores,
              std::function<void(std::string_view)> log);
   ~LoopRunner() { Stop(); }
 
@@ -140,6 +141,10 @@ class LoopRunner final : private BlockingTurns {
   void Serve(bool has_loop);
   // False: the runner stops. Otherwise the other thread has taken the loop.
   bool RunLoop();
+  // Whether the quota has a core for each I/O thread of the process, and one more. Otherwise polls could
+  // use it up, and the kernel would stall the process for longer than a trial can notice.
+  bool HasQuotaToPoll() const;
+  bool Polls() const { return poll_trial_.polls() && HasQuotaToPoll(); }
   // Returns when the io_context is stopped, or the trial has ended its polling.
   void RunAwake();
   // False: the other thread has taken the loop.
@@ -157,6 +162,7 @@ class LoopRunner final : private BlockingTurns {
 
   boost::asio::io_context& io_;
   const std::chrono::microseconds poll_budget_;
+  const double quota_cores_;
   const std::function<void(std::string_view)> log_;
   std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> guard_;
   LoopMeter meter_;

@@ -292,7 +292,8 @@ class RandomTrips final : public LoopRunner::Work {
   void OnTakeOver() override { ++notified_; }
 
   asio::io_context io_{1};
-  LoopRunner runner_{io_, {}, [](std::string_view line) { ADD_FAILURE() << line; }};
+  LoopRunner runner_{
+      io_, {}, /*quota_cores=*/64, [](std::string_view line) { ADD_FAILURE() << line; }};
   std::latch ended_{1};
   std::mt19937 random_{1};
   int left_;
