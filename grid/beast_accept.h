@@ -58,7 +58,7 @@ struct HostConnection {
 
 absl::StatusOr<std::shared_ptr<AcceptTicket>> ReserveAccept(
     Manager& manager, const boost::beast::http::request_header<>& request,
-    std::string_view leftover, bool upgraded);
+    std::string_view leftover, bool upgraded, const boost::asio::ip::tcp::endpoint& local);
 absl::Status FinishAccept(AcceptTicket& ticket, HostConnection connection);
 // Stores the session, and the bytes that it has read ahead, in `out`.
 void KeepTls(SSL* session, HostConnection* out);
@@ -72,6 +72,18 @@ template <typename Stream>
 concept TlsLayer = requires(Stream& stream) {
   { stream.native_handle() } -> std::same_as<SSL*>;
 };
+
+// The address at which the connection has arrived; unspecified if the stream is closed.
+template <typename Stream>
+boost::asio::ip::tcp::endpoint LocalEndpointOf(Stream& stream) {
+  boost::system::error_code ignored;
+  auto& lowest = boost::beast::get_lowest_layer(stream);
+  if constexpr (requires { lowest.socket(); }) {
+    return lowest.socket().local_endpoint(ignored);
+  } else {
+    return lowest.local_endpoint(ignored);
+  }
+}
 
 template <typename Stream>
 void TakeApart(Stream& stream, HostConnection* out, boost::system::error_code* ec) {
@@ -106,7 +118,9 @@ void TakeApart(Stream& stream, HostConnection* out, boost::system::error_code* e
 // Thread safety: see above for `stream`; the manager may be used from any thread.
 //
 // OK: the manager owns the stream, even if the handshake fails later. Otherwise:
-//   kFailedPrecondition  the manager has not been started, was stopped, or is a client
+//   kFailedPrecondition  the manager has not been started, was stopped, or is a client; or the
+//                        connection has arrived beyond loopback, and callers need no credentials
+//                        (ManagerOptions::insecure)
 //   kNotFound            the path is not ManagerOptions::route
 //   kInvalidArgument     no WebSocket upgrade request; or more than 64 KiB of `leftover`
 //   kResourceExhausted   Limits::max_pre_handshake; counted
@@ -119,7 +133,8 @@ absl::Status Accept(Manager& manager, Stream&& stream,
                     std::string_view leftover = {}) {
   static_assert(!std::is_lvalue_reference_v<Stream>, "the stream is given away: std::move it");
   absl::StatusOr<std::shared_ptr<internal::AcceptTicket>> ticket = internal::ReserveAccept(
-      manager, request, leftover, internal::IsWebSocket<std::remove_cvref_t<Stream>>::value);
+      manager, request, leftover, internal::IsWebSocket<std::remove_cvref_t<Stream>>::value,
+      internal::LocalEndpointOf(stream));
   if (!ticket.ok()) return ticket.status();
   internal::HostConnection connection;
   boost::system::error_code ec;

@@ -196,7 +196,8 @@ struct ManagerOptions {
   // handlers on I/O threads run concurrently for different peers. Ignored with `io_contexts`.
   int io_threads = 1;
   // How long an I/O thread of the manager's own polls for more work before it blocks; 0 to 1 ms.
-  // Ignored with `io_contexts`. With 0, the thread polls only while that raises its throughput.
+  // Ignored with `io_contexts`. With 0, the thread polls only while that raises its throughput, and
+  // only if a CPU quota leaves a core for each I/O thread of the process, and one more.
   // A budget also saves the time of a wake-up at a steady rate, and costs up to one core per I/O thread.
   // A thread that polls in vain stops doing so, and polling for over 100 µs takes at most an eleventh of
   // the time. Try 50 µs to 200 µs, and only if both hosts have a spare core for each I/O thread: on a
@@ -295,7 +296,7 @@ struct ManagerOptions {
   std::optional<bool> keep_clients_on_drain = {};
 
   // Lets a server listen beyond loopback although its callers need neither a token nor a certificate,
-  // and lets a client with `tls` files send its token to an http name. Set it only if something else
+  // and lets a node with `tls` files dial http names. Set it only if something else
   // protects the connections, such as a service mesh (grid/docs/security.md).
   bool insecure = false;
 };

@@ -39,6 +39,7 @@ struct ProgramFlag {
   std::string help = {};
   std::vector<std::string> choices = {};  // empty: any value
   std::string needs = {};                 // the name of an earlier flag that must be given with it
+  bool shown = false;  // by --check, which otherwise hides the value because it may be a secret
 };
 
 struct ProgramOptions {

@@ -33,6 +33,8 @@ struct CallerIdentity {
   // Those of the certificate, sorted: "dns:billing.example.com", "email:ann@example.com",
   // "uri:spiffe://example.com/billing". Host names are in lower case.
   std::vector<std::string> alternative_names = {};
+  // The subject of a JWT that was presented beside a certificate. Only `deny` rules match it.
+  std::string jwt_subject = {};
 
   bool operator==(const CallerIdentity&) const = default;
 };

@@ -29,14 +29,6 @@ namespace {
 
 using Response = boost::asio::awaitable<Page>;
 
-// Whether the node shows nothing to a caller without credentials. A client has those of its servers.
-bool IsSecured(const Subject& subject) {
-  const auto core = internal::CoreAccess::Of(subject.manager());
-  const ManagerOptions& options = core->context().options;
-  return core->context().credentials.AreRequired() ||
-         (options.client && !options.tls.certificate_file.empty());
-}
-
 struct Asked {
   const PageRequest& request;
   const Subject& subject;
@@ -76,7 +68,8 @@ Response Status(const Asked& asked) {
 // Serves a page that shows members, names, clients or calls.
 Response Confidential(const Asked& asked, Response (*serve)(const Asked&)) {
   const PageRequest& request = asked.request;
-  if (!request.exposed || !IsSecured(asked.subject)) return serve(asked);
+  if (!request.exposed || IsOpenOnPurpose(asked.subject.manager(), asked.operations.has_token()))
+    return serve(asked);
   // The console first asks without a token, which is no attempt to log.
   if (!request.token.empty() &&
       asked.operations.CheckConsoleToken(request.token, request.from).ok())
@@ -236,13 +229,6 @@ class Admin::Parts {
         options_.address, {.hosts = options_.hosts, .origins = options_.origins});
     if (!server.ok()) return OptionError(server.status().code(), "address", server.status());
     server_ = *std::move(server);
-    if (server_->open_to_all() && !admin::IsSecured(subject_)) {
-      log_->Log(
-          LogLevel::kWarning,
-          absl::StrCat("--admin ", options_.address,
-                       ": the admin pages are open to every host that can reach this machine; "
-                       "use 127.0.0.1:PORT to restrict them to this machine"));
-    }
     return absl::OkStatus();
   }
 

@@ -30,7 +30,7 @@ struct PageRequest {
   std::string token = {};  // of "Authorization: Bearer"
   std::string body = {};
   std::string from = {};  // the sender's IP address
-  bool exposed = false;   // it has arrived at a port that listens beyond loopback
+  bool exposed = false;   // it has arrived at a port that IsExposed
 
   // The decoded value of `key` in the query; empty if it is missing.
   std::string Text(std::string_view key) const;
@@ -44,6 +44,11 @@ struct AllowedSites {
   std::vector<std::string> hosts = {};    // see IsAllowedHost
   std::vector<std::string> origins = {};  // besides the port's own
 };
+
+// Whether other machines may reach the port: directly, or through a proxy that serves one of these sites.
+inline bool IsExposed(bool only_loopback, const AllowedSites& sites) {
+  return !only_loopback || !sites.hosts.empty() || !sites.origins.empty();
+}
 
 using AdminHttpRequest = boost::beast::http::request<boost::beast::http::string_body>;
 

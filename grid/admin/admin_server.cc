@@ -26,6 +26,7 @@
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/http_io.h"
+#include "grid/transport/listener.h"
 #include "handlers/internal/resources.h"
 
 namespace grid::admin {
@@ -90,14 +91,16 @@ class AdminConnection {
     for (const auto& [name, value] : HeadersOf(page)) head.set(name, value);
     const bool whole = page.parts == nullptr, has_body = request.method() != http::verb::head;
     head.keep_alive(whole && request.keep_alive());
-    whole ? head.content_length(page.body.size()) : head.chunked(true);
+    // HTTP/1.0 has no chunks, so there the end of the connection ends the page.
+    const bool chunked = !whole && request.version() >= 11;
+    whole ? head.content_length(page.body.size()) : head.chunked(chunked);
     std::string text = internal::HeaderText(head.base());
     if (whole && has_body) text += page.body;
     bool usable = co_await InTime(channel.WriteAll(text));
     for (bool more = !whole && has_body; usable && more;) {
       const std::string part = co_await page.parts();
       more = !part.empty();
-      text = absl::StrCat(absl::Hex(part.size()), "\r\n", part, "\r\n");
+      text = chunked ? absl::StrCat(absl::Hex(part.size()), "\r\n", part, "\r\n") : part;
       usable = co_await InTime(channel.WriteAll(text));
     }
     co_return usable&& head.keep_alive();
@@ -151,6 +154,7 @@ class AdminServerImpl final : public AdminServer {
     if (!address.ok()) return address.status();
     const error_code error =
         address->host.empty() ? ListenEverywhere(address->port) : ListenOnName(*address);
+    exposed_ = IsExposed(only_loopback_, allowed_);
     allowed_.checks_host = only_loopback_ || !allowed_.hosts.empty();
     if (!address->host.empty()) allowed_.hosts.push_back(address->host);
     if (!error) return absl::OkStatus();
@@ -166,7 +170,6 @@ class AdminServerImpl final : public AdminServer {
   }
 
   asio::any_io_executor executor() override { return io_.get_executor(); }
-  bool open_to_all() const override { return open_to_all_; }
 
  private:
   error_code ListenEverywhere(uint16_t port) {
@@ -195,8 +198,7 @@ class AdminServerImpl final : public AdminServer {
     if (!error) acceptor.listen(tcp::acceptor::max_listen_connections, error);
     if (error) return error;
     acceptors_.push_back(std::move(acceptor));
-    open_to_all_ |= endpoint.address().is_unspecified();
-    only_loopback_ &= endpoint.address().is_loopback();
+    only_loopback_ &= internal::IsLoopback(endpoint);
     return {};
   }
 
@@ -249,7 +251,7 @@ class AdminServerImpl final : public AdminServer {
       if (evictable_.remove(connection) > 0) evictable_.push_back(connection);
       const std::string from =
           connection->channel.socket().remote_endpoint(error).address().to_string();
-      Page page = co_await Ask(parser.get(), allowed_, from, !only_loopback_);
+      Page page = co_await Ask(parser.get(), allowed_, from, exposed_);
       if (closing_) co_return;
       if (page.parts != nullptr) {
         evictable_.remove(connection);
@@ -292,8 +294,8 @@ class AdminServerImpl final : public AdminServer {
   std::list<std::shared_ptr<AdminConnection>> evictable_;  // the others, by their last request
   size_t endless_mounted_ = 0;                             // such pages of Respond
   bool closing_ = false;
-  bool open_to_all_ = false;
   bool only_loopback_ = true;
+  bool exposed_ = false;
   std::thread thread_;
 };
 

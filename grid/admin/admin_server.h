@@ -46,7 +46,6 @@ class AdminServer {
 
   // For what is to run on the server's thread beside it.
   virtual boost::asio::any_io_executor executor() = 0;
-  virtual bool open_to_all() const = 0;  // on every address of this machine
 };
 
 }  // namespace grid::admin

@@ -16,6 +16,10 @@
 
 namespace grid::admin {
 
+// Whether an exposed admin port shows every page without the admin token: only for an `insecure`
+// manager that has neither credentials nor such a token.
+bool IsOpenOnPurpose(const Manager& manager, bool has_admin_token);
+
 class Subject {
  public:
   // `node` is null, or has that manager.

@@ -88,10 +88,22 @@ void AwaitList(const internal::NodeParts& parts) {
   }
 }
 
+// Refuses at once what would otherwise fail at each dial.
+absl::Status CheckMayDial(const Manager& manager, const NodeOptions& options) {
+  const auto core = internal::CoreAccess::Of(manager);
+  const auto check = [&](const std::string& host) {
+    return core->context().credentials.CheckMayDial(core->NameOf(host).value_or(""), "");
+  };
+  absl::Status status = check(options.join);
+  for (const std::string& member : options.members) status.Update(check(member));
+  return internal::InNodeOptions(status);
+}
+
 std::unique_ptr<Manager> MakeManager(const NodeOptions& options, absl::Status* wrong) {
   absl::StatusOr<ManagerOptions> made = internal::MakeManagerOptions(options);
   wrong->Update(made.status());
   auto manager = std::make_unique<Manager>(made.ok() ? *std::move(made) : ManagerOptions());
+  wrong->Update(CheckMayDial(*manager, options));
   if (!wrong->ok()) return manager;
   for (const std::string& member : options.members) {
     if (internal::IsDiscoverySeed(member)) continue;
@@ -494,6 +506,7 @@ absl::Status Node::SetMembers(std::vector<std::string> members, std::vector<std:
   options.members = std::move(members);
   options.voters = std::move(voters);
   if (absl::Status invalid = internal::Tidy(&options); !invalid.ok()) return invalid;
+  if (absl::Status unsafe = CheckMayDial(*manager_, options); !unsafe.ok()) return unsafe;
   std::lock_guard lock(inside_->changes_mutex);
   absl::Status status = inside_->parts != nullptr ? inside_->parts->discovery().Reconfigure(options)
                                                   : CheckWithoutDirectory(options);

@@ -70,6 +70,8 @@ absl::Status EtcdFinding(const std::string& kind, absl::string_view details) {
   return WithErrorKind(absl::UnavailableError(absl::StrCat(kind, ": ", details)), kind);
 }
 
+constexpr char kInsecureSetting[] = "manager.insecure";
+
 // The options that a member passes on to a client in another process, by name.
 std::map<std::string, std::string*> InheritedOptions(NodeOptions& options) {
   ManagerOptions& manager = options.manager;
@@ -96,7 +98,7 @@ NodeOptions ClientOptionsFrom(std::map<std::string, std::string> settings) {
   for (const auto& [name, field] : InheritedOptions(options)) *field = settings[name];
   // That member outlives the client, and knows the others.
   options.members = {std::exchange(options.local, {})};
-  options.manager.insecure = true;  // the member may have a CA and yet dial http names
+  options.manager.insecure = settings.contains(kInsecureSetting);
   if (!IsEtcd(options)) options.directory = "hosted";
   return options;
 }
@@ -209,6 +211,7 @@ absl::Status NodeParts::MakeActors(Manager& manager, KindTable kinds) {
                                       .log = common.log};
     NodeOptions own = options_;
     for (const auto& [name, field] : InheritedOptions(own)) isolated.node_settings[name] = *field;
+    if (options_.manager.insecure) isolated.node_settings[kInsecureSetting] = "true";
     processes_ = std::make_unique<IsolatedProcesses>(std::move(isolated));
     hosting.isolate = processes_->isolate();
   }

@@ -39,13 +39,6 @@ using Acceptor = asio::basic_socket_acceptor<tcp, Channel::executor_type>;
 // the processor that could free some.
 constexpr auto kAcceptPause = std::chrono::milliseconds(100);
 
-bool IsLoopback(const tcp::endpoint& endpoint) {
-  const asio::ip::address address = endpoint.address();
-  if (address.is_v6() && address.to_v6().is_v4_mapped())
-    return make_address_v4(asio::ip::v4_mapped, address.to_v6()).is_loopback();
-  return address.is_loopback();
-}
-
 // Listens on one address. Belongs to the first I/O thread, except for the handshakes.
 class ListenerCore final : public std::enable_shared_from_this<ListenerCore> {
  public:
@@ -336,6 +329,13 @@ absl::StatusOr<std::unique_ptr<Listener>> StartListener(std::shared_ptr<const Be
   }
   for (const auto& core : cores) core->Accept();
   return std::make_unique<BeastListener>(std::move(cores));
+}
+
+bool IsLoopback(const tcp::endpoint& endpoint) {
+  const asio::ip::address address = endpoint.address();
+  if (address.is_v6() && address.to_v6().is_v4_mapped())
+    return make_address_v4(asio::ip::v4_mapped, address.to_v6()).is_loopback();
+  return address.is_loopback();
 }
 
 bool IsLocalAddress(const std::string& address) {

@@ -3,6 +3,7 @@
 #ifndef GRID_GRID_TRANSPORT_LISTENER_H_
 #define GRID_GRID_TRANSPORT_LISTENER_H_
 
+#include <boost/asio/ip/tcp.hpp>
 #include <memory>
 #include <string>
 
@@ -17,6 +18,8 @@ namespace grid::internal {
 absl::StatusOr<std::unique_ptr<Listener>> StartListener(std::shared_ptr<const BeastConfig> config,
                                                         ListenRequest request);
 
+// Also for an IPv4 address in the form of IPv6.
+bool IsLoopback(const boost::asio::ip::tcp::endpoint& endpoint);
 // Whether `address` is a Unix socket, or has only loopback addresses. It looks up a name, and binds nothing.
 bool IsLocalAddress(const std::string& address);
 

@@ -94,7 +94,8 @@ def test_without_a_store_a_load_fails() -> None:
         node.start_actor("shop/cart/1")
 
 
-@pytest.mark.parametrize("state", ["redis://127.0.0.1:1", "etcd://nowhere", "/dev/null/state"])
+@pytest.mark.parametrize("state", ["redis://127.0.0.1:1", "etcd://nowhere", "/dev/null/state", "127.0.0.1:2379",
+                                   "[::1]:2379,etcd:2379"])
 def test_an_unusable_store_is_named(state: str) -> None:
     with pytest.raises(grid.Error, match="^state"):
         shop(state=state)

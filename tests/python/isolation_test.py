@@ -1,6 +1,8 @@
 """Actors in processes of their own."""
+import contextlib
 import os
 import pathlib
+import shutil
 import signal
 import sys
 import time
@@ -63,6 +65,35 @@ def test_an_isolated_actor_crashes_alone_and_keeps_its_saved_state(tmp_path: pat
 
         node.actor("a/isolated/1", policy="deadline=1s ack=delivered").send("relay", 1.5)
         assert actor.call("relay", 0)[1] == 3
+
+
+@pytest.mark.parametrize("in_its_place", ["nothing", "an empty folder", "another volume"])
+def test_the_process_uses_only_its_members_state_folder(tmp_path: pathlib.Path, in_its_place: str) -> None:
+    state = tmp_path / "state"
+    with hosting(tmp_path) as node:
+        actor = node.actor("a/isolated/1", policy="attempts=1")
+        assert actor.call("count")[1] == 1
+        node.stop_actor("a/isolated/1")
+        state.rename(tmp_path / "volume")
+        if in_its_place != "nothing":
+            state.mkdir()
+        if in_its_place == "another volume":
+            (state / "!id").write_text("another")
+        before = sorted(tmp_path.glob("state*/**/*")), state.exists()
+        with pytest.raises(grid.Error, match="state folder"):
+            node.start_actor("a/isolated/2")
+        assert (sorted(tmp_path.glob("state*/**/*")), state.exists()) == before
+        shutil.rmtree(state, ignore_errors=True)
+        shutil.copytree(tmp_path / "volume", state)  # a new mount, with other inodes
+        assert actor.call("count")[1] == 2
+
+
+@pytest.mark.parametrize("insecure", [False, True])
+def test_the_process_is_as_insecure_as_its_member(tmp_path: pathlib.Path, insecure: bool) -> None:
+    gridctl("certificates", tmp_path, "--member", "127.0.0.1")
+    with hosting(tmp_path, token="a-token-for-this-test", tls_ca=tmp_path / "ca.pem", insecure=insecure) as node:
+        with contextlib.nullcontext() if insecure else pytest.raises(grid.Error, match="plaintext"):
+            node.actor("a/isolated/1", policy="attempts=1").call("relay", 0)
 
 
 def test_the_process_has_its_members_credentials(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -62,3 +62,10 @@ def test_a_definition_decides_the_format(cluster: grid.Node) -> None:
         assert next(messages) == ("formats/all", "other", "text", 0)
     with pytest.raises(TypeError, match="grid.Handler"):
         cluster.subscribe("formats/all", "block")  # type: ignore[arg-type]
+
+
+def test_a_value_that_would_take_far_more_memory_than_its_size_stays_bytes(cluster: grid.Node) -> None:
+    maps = b"\xdd" + (12_000_000).to_bytes(4, "big") + b"\x80" * 12_000_000
+    with cluster.subscribe("dense/all") as messages:
+        cluster.publish("dense/all", BLOCK, maps)
+        assert type(next(messages).value) is bytes

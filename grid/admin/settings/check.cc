@@ -5,11 +5,12 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/admin/admin_request.h"
 #include "grid/admin/report/text_table.h"
+#include "grid/admin/subject.h"
 #include "grid/authenticator.h"
 #include "grid/base/host_url.h"
 #include "grid/node/options/manager_options.h"
-#include "grid/runtime/manager/manager_core.h"
 #include "grid/transport/listener.h"
 #include "handlers/internal/user_code.h"
 
@@ -36,10 +37,12 @@ absl::Status CheckNode(NodeOptions options, const AdminOptions& admin, LogSink& 
   Node node(std::move(options));
   absl::Status status = node.Check();
   if (status.ok() && !admin.address.empty() && admin.token_file.empty() &&
-      internal::CoreAccess::Of(node.manager())->context().credentials.AreRequired() &&
-      !internal::IsLocalAddress(admin.address)) {
+      !IsOpenOnPurpose(node.manager(), /*has_admin_token=*/false) &&
+      IsExposed(internal::IsLocalAddress(admin.address),
+                {.hosts = admin.hosts, .origins = admin.origins})) {
     log.Log(LogLevel::kWarning,
-            "the admin port is beyond loopback, so its console and status need --admin-token-file");
+            "other machines may reach the admin port, so its console and status need "
+            "--admin-token-file");
   }
   return status;
 }
@@ -80,9 +83,8 @@ CheckResult CheckSettings(const SettingsSource& source) {
 std::string EffectiveSettingsText(const ParsedFlags& flags) {
   std::vector<TextRow> rows = {{"setting", "value", "source"}};
   for (const EffectiveFlag& flag : flags.effective) {
-    // The library's flags name only the files of secrets, but a program's may hold them.
     rows.push_back(
-        {flag.name, flag.of_program ? "(hidden)" : WithoutUserInfo(flag.value), flag.source});
+        {flag.name, flag.hidden ? "(hidden)" : WithoutUserInfo(flag.value), flag.source});
   }
   return TextTable(rows);
 }

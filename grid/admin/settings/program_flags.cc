@@ -242,7 +242,7 @@ void NoteLikelySlips(const std::string& flag, const std::optional<std::string>& 
 
 // `of_library`: the options that the program has not added.
 void NoteWhatWasGiven(const CLI::App& app, const std::set<const CLI::Option*>& of_library,
-                      ParsedFlags* flags) {
+                      const ProgramOptions& program, ParsedFlags* flags) {
   const CLI::Option* const config = app.get_config_ptr();
   if (config != nullptr && config->count() > 0) flags->config = config->results().back();
   const std::vector<CLI::Option*>& typed = app.parse_order();
@@ -255,7 +255,9 @@ void NoteWhatWasGiven(const CLI::App& app, const std::set<const CLI::Option*>& o
     const bool is_typed = std::ranges::contains(typed, option);
     const std::string source = !given ? "default" : is_typed ? "command line" : flags->config;
     if (option->get_configurable() && (given || !value.empty())) {
-      flags->effective.push_back({name, value, source, own});
+      const auto shows = [&](const ProgramFlag& flag) { return flag.shown && flag.name == name; };
+      flags->effective.push_back(
+          {name, value, source, own && std::ranges::none_of(program.flags, shows)});
     }
     if (!own) NoteLikelySlips(name, given ? std::optional(value) : std::nullopt, flags);
     if (!given || own) continue;
@@ -368,7 +370,7 @@ ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* 
       PrintError(program.name, "warning: " + warning);
     return parsed;
   }
-  NoteWhatWasGiven(app, {remaining.begin(), remaining.end()}, flags);
+  NoteWhatWasGiven(app, {remaining.begin(), remaining.end()}, program, flags);
   if (const CLI::Option* config = app.get_config_ptr();
       config != nullptr && config->count() > 0 && flags->config.empty())
     return ParseResult::Refuse(program.name,

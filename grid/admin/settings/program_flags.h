@@ -20,7 +20,8 @@ using GivenFlags = std::map<std::string, std::vector<std::string>>;
 struct EffectiveFlag {
   std::string name, value;
   std::string source;  // "command line", "default", or the path of --config
-  bool of_program = false;
+  bool hidden =
+      false;  // the library's flags name only the files of secrets, but a program's may hold them
 };
 
 struct ParsedFlags {

@@ -49,16 +49,16 @@ bool Mentions(const std::string& text, std::initializer_list<const char*> stems)
   return false;
 }
 
-// Files of version 1 can't have these settings, so no fault in them needs to be tolerated.
-bool MentionsNewerSecurity(const std::string& text) {
-  return Mentions(text, {"mutual", "access-", "-rules", "jwt-", "client-tok", "operator-tok",
-                         "minio-cred", "plugins"});
-}
-
 // Faults after the first document are tolerated for the sake of files of version 1, unless the node
 // would then run without a security setting.
 bool MentionsSecurity(const std::string& text) {
-  return MentionsNewerSecurity(text) || Mentions(text, {"token", "tls"});
+  return Mentions(text, {"token", "tls", "mutual", "insecure", "access-", "-rules", "jwt-",
+                         "client-tok", "operator-tok", "minio-cred", "plugins"});
+}
+
+// Whether the wrong one of two values for `key` could open the node to strangers.
+bool GuardsTheNode(const std::string& key) {
+  return MentionsSecurity(key) || key == "listen" || key == "admin";
 }
 
 // Whether a security setting is named anywhere in `root`, such as below a heading.
@@ -120,7 +120,7 @@ class Reader {
     for (const auto& entry : root) {
       absl::Status added = Add(entry.first, entry.second);
       if (added.ok()) continue;
-      if (MentionsSecurity(entry.first.Scalar())) return added;
+      if (GuardsTheNode(NormalKey(entry.first.Scalar()))) return added;
       if (HidesSecurity(entry.second)) {
         return absl::InvalidArgumentError(
             absl::StrCat(added.message(), "; it has a security setting below it"));
@@ -151,7 +151,7 @@ class Reader {
     if (item == items_.end()) {
       item = items_.insert(item, CLI::ConfigItem());
       item->name = *key;
-    } else if (!is_list && MentionsNewerSecurity(*key) && item->inputs != *values) {
+    } else if (!is_list && GuardsTheNode(*key) && item->inputs != *values) {
       return file_.Wrong(at, *key + " is listed twice, with different values");
     } else {
       file_.Warn(at, absl::StrCat(*key, " is listed twice; ",

@@ -28,6 +28,7 @@ from ._workers import stopping_epoch, unless_deadlocked, workers
 _STOP_SIGNALS = signal.SIGINT, signal.SIGTERM
 _SUBSCRIBE = 245
 _CONFIRMATION_SECONDS = 2.0
+_UNDEFINED = Form(limited=True)
 
 
 class Message(NamedTuple):
@@ -51,7 +52,7 @@ def _take_publications(stream: Handle) -> list[dict[bytes, Any]]:
 def _message_of(forms: dict[str, Form], fields: dict[bytes, Any]) -> Message:
     name, value = fields[b"type"].decode(errors="surrogateescape"), fields[b"body"]
     try:
-        value = forms.get(name, ANY).decode(value)
+        value = forms.get(name, _UNDEFINED).decode(value)
     except InvalidArgument:
         if name in forms:
             raise
@@ -170,7 +171,7 @@ class Node(Endpoint):
         kind = HostedKind(self, path, make, activation, idle, revive, mailbox, placement, threads)
         if kind.isolated:
             options = {name: text for name, text in _native.client_options(backend.node) if text}
-            options["insecure"] = True  # the member may have a CA, and yet dial http names
+            options["insecure"] = "insecure" in options
             _native.isolate(kind.native, sys.executable, _isolated.script(path, make, plugin and plugin.code, options))
         if plugin is not None:
             return plugin.kinds.append(kind)

@@ -40,6 +40,7 @@ TextPairs ClientOptions(const NodeHandle& node) {
   options.emplace_back("members", client.members[0]);
   options.emplace_back("token", client.manager.token);
   options.emplace_back("state", settings.state);
+  options.emplace_back("insecure", settings.node.manager.insecure ? "true" : "");
   return options;
 }
 

@@ -4,6 +4,7 @@
 #include <variant>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "grid/base/text_file.h"
 #include "grid/directory/etcd_state_store.h"
@@ -11,6 +12,15 @@
 #include "grid/node/options/node_files.h"
 
 namespace grid::python {
+namespace {
+
+// HOST:PORT, or a list that ends so.
+bool LooksLikeAddress(const std::string& text) {
+  const size_t before_port = text.find_last_not_of("0123456789");
+  return !text.contains('/') && before_port < text.size() - 1 && text[before_port] == ':';
+}
+
+}  // namespace
 
 NodeOptions NodeSettings::ForNode() const {
   NodeOptions options = node;
@@ -43,6 +53,11 @@ NodeServices::~NodeServices() {
 
 absl::StatusOr<std::shared_ptr<StateStore>> NodeServices::OpenStore() {
   if (!settings.state.contains("://")) {
+    if (LooksLikeAddress(settings.state)) {
+      return absl::InvalidArgumentError(
+          absl::StrCat(settings.state, " looks like an address: write etcd://", settings.state,
+                       " for etcd, or ./", settings.state, " for a folder"));
+    }
     settings.state = internal::AbsolutePath(settings.state);
     return MakeFolderStateStore(settings.state);
   }

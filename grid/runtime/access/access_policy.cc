@@ -447,12 +447,15 @@ AccessPolicy::Decision AccessPolicy::Decide(const Caller& caller, const CallRout
     size_t& first = rule.deny ? denying : allowing;
     if (first == 0 || rule.number < first) first = rule.number;
   };
-  const auto look_up = [&](const Rules& table, std::string_view key) {
+  const auto look_up = [&](const Rules& table, std::string_view key, bool only_deny = false) {
     const auto found = table.find(Piece(key));
-    if (found != table.end()) std::for_each(found->second.begin(), found->second.end(), apply);
+    if (found == table.end()) return;
+    for (const Rule& rule : found->second) {
+      if (rule.deny || !only_deny) apply(rule);
+    }
   };
-  const auto look_up_name = [&](const std::string& name) {
-    look_up(by_name_, name);
+  const auto look_up_name = [&](const std::string& name, bool only_deny = false) {
+    look_up(by_name_, name, only_deny);
     for (const auto& [pattern, rule] : name_patterns_) {
       if (MatchesWildcard(pattern, name)) apply(rule);
     }
@@ -463,6 +466,8 @@ AccessPolicy::Decision AccessPolicy::Decide(const Caller& caller, const CallRout
   if (identity.source == IdentitySource::kJwt) {
     look_up_name(absl::StrCat(Piece(kJwtPrefix), identity.subject));
   } else if (identity.source == IdentitySource::kCertificate) {
+    if (!identity.jwt_subject.empty())
+      look_up_name(absl::StrCat(Piece(kJwtPrefix), identity.jwt_subject), /*only_deny=*/true);
     for (const std::string& name : identity.alternative_names) look_up_name(name);
     if (!allowed_subjects_.empty()) look_up(allowed_subjects_, NormalSubject(identity.subject));
     if (!identity.subject.empty() && !denied_subjects_.empty()) {

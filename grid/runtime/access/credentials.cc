@@ -55,7 +55,7 @@ Credentials::Credentials(const ManagerOptions& options)
       // A network of the program's does not use ManagerOptions::tls.
       requires_certificate_(options.tls.require_client_certificate && options.network == nullptr),
       checks_member_host_(!options.tls.allow_any_member_certificate),
-      expects_tls_(options.client && HasCertificateFiles(options)),
+      has_tls_files_(HasCertificateFiles(options)),
       insecure_(options.insecure) {}
 
 absl::StatusOr<std::string> Credentials::MakeToken(const std::string& local,
@@ -63,14 +63,20 @@ absl::StatusOr<std::string> Credentials::MakeToken(const std::string& local,
   return RunHandler([&] { return members_->MakeToken(local, host); });
 }
 
-absl::Status Credentials::CheckMaySendToken(const std::string& host,
-                                            const std::string& address) const {
+absl::Status Credentials::CheckMayDial(const std::string& host, const std::string& address) const {
   const bool plaintext = host.starts_with("http://") && !UnixPathOf(address).has_value();
-  if (!expects_tls_ || !plaintext || insecure_ || SendsNoToken(members_.get()))
-    return absl::OkStatus();
+  if (!has_tls_files_ || !plaintext || insecure_) return absl::OkStatus();
+  if (requires_certificate_) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(host,
+                     " would connect in plaintext and without a certificate: write https://, or "
+                     "set ManagerOptions::insecure if that is intended"));
+  }
+  if (SendsNoToken(members_.get())) return absl::OkStatus();
   return absl::InvalidArgumentError(
       absl::StrCat("the token would go to ", host,
-                   " in plaintext: write https://, or omit this client's CA and certificate"));
+                   " in plaintext: write https://, omit this node's CA and certificate, or set "
+                   "ManagerOptions::insecure"));
 }
 
 bool Credentials::RequiresToken() const {
@@ -208,6 +214,7 @@ bool HasCertificateFiles(const ManagerOptions& options) {
 
 CallerIdentity WithCertificate(CallerIdentity identity, const Transport& transport) {
   if (!HasCertificate(transport)) return identity;
+  if (identity.source == IdentitySource::kJwt) identity.jwt_subject = std::move(identity.subject);
   identity.source = IdentitySource::kCertificate;
   identity.subject = transport.tls_subject();
   const PeerCertificate* const certificate = transport.certificate();

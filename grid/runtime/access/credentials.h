@@ -34,11 +34,10 @@ class Credentials {
   explicit Credentials(const ManagerOptions& options);
 
   absl::StatusOr<std::string> MakeToken(const std::string& local, const std::string& host) const;
-  // Keeps a client that expects TLS from sending its token to `host` in plaintext. `address`: where
-  // `host` is dialed; may be empty.
-  absl::Status CheckMaySendToken(const std::string& host, const std::string& address) const;
-  // Whether this is a client with TLS files.
-  bool expects_tls() const { return expects_tls_; }
+  // Keeps a node with TLS files from dialing `host` in plaintext, which would show its token, or admit
+  // a member without a certificate. `address`: where `host` is dialed; may be empty.
+  absl::Status CheckMayDial(const std::string& host, const std::string& address) const;
+  bool has_tls_files() const { return has_tls_files_; }
 
   // Whether every caller needs a token or a certificate.
   bool AreRequired() const;
@@ -74,7 +73,7 @@ class Credentials {
   const std::shared_ptr<Authenticator> members_, clients_, operators_;  // the last two may be null
   const bool requires_certificate_;
   const bool checks_member_host_;
-  const bool expects_tls_;
+  const bool has_tls_files_;
   const bool insecure_;
 };
 

@@ -257,7 +257,7 @@ absl::StatusOr<std::shared_ptr<Peer>> ManagerCore::AddMember(const std::string& 
   const absl::StatusOr<std::string> name = NameOf(host);
   if (!name.ok()) return name.status();
   if (absl::Status checked = CheckDialAddress(address); !checked.ok()) return checked;
-  if (absl::Status safe = context_.credentials.CheckMaySendToken(*name, address); !safe.ok())
+  if (absl::Status safe = context_.credentials.CheckMayDial(*name, address); !safe.ok())
     return safe;
   if (*name == context_.options.local) {
     return absl::InvalidArgumentError(absl::StrCat("peer ", host, " is this manager itself"));

@@ -188,8 +188,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   using PeerList = std::vector<std::shared_ptr<Peer>>;
   absl::StatusOr<PeerList> Open();
   std::string_view OwnScheme() const {
-    const bool tls =
-        context_.options.local.starts_with("https://") || context_.credentials.expects_tls();
+    const bool tls = context_.options.local.starts_with("https://") ||
+                     (context_.options.client && context_.credentials.has_tls_files());
     return tls ? "https" : "http";
   }
   std::optional<Proof> ProofOf(const Caller& caller) const;

@@ -7,6 +7,7 @@
 #include <boost/asio/use_future.hpp>
 #include <chrono>
 #include <cstdint>
+#include <fstream>
 #include <future>
 #include <iostream>
 #include <memory>
@@ -17,6 +18,7 @@
 #include "grid/actor/publisher.h"
 #include "grid/node.h"
 #include "tests/live/free_port.h"
+#include "tests/temp_dir.h"
 
 namespace grid::manual_cluster {
 namespace {
@@ -26,9 +28,16 @@ using namespace std::chrono_literals;
 std::string FreeName() { return "http://127.0.0.1:" + std::to_string(live::FreePort()); }
 
 // [cluster-member]
-// self: "10.0.0.1:7420". members: {"10.0.0.1:7420", "10.0.0.2:7420", "10.0.0.3:7420"}.
-absl::Status ListMembers(const std::string& self, const std::vector<std::string>& members) {
-  grid::Node node({.local = self, .members = members, .cluster = "shop"});
+// self: "10.0.0.1:7420". The token file has the same secret on each member.
+grid::NodeOptions ShopMember(const std::string& self, const std::string& token_file) {
+  return {.local = self,
+          .members = {"10.0.0.1:7420", "10.0.0.2:7420", "10.0.0.3:7420"},
+          .token_file = token_file,
+          .cluster = "shop"};
+}
+
+absl::Status ListMembers(const grid::NodeOptions& options) {
+  grid::Node node(options);
   const absl::Status started = node.Start();  // listens and joins
   if (!started.ok()) return started;
 
@@ -41,8 +50,14 @@ absl::Status ListMembers(const std::string& self, const std::vector<std::string>
 // [cluster-member]
 
 TEST(ManualCluster, AMemberStartsAndStops) {
-  const std::string self = FreeName();
-  const absl::Status status = ListMembers(self, {self});
+  const test::TempDir folder;
+  std::ofstream(folder.File("token")) << "0123456789abcdef0123456789abcdef";
+  grid::NodeOptions options = ShopMember("10.0.0.1:7420", folder.File("token"));
+  // Only check the page's own addresses, which this machine does not have.
+  EXPECT_EQ(grid::Node(options).Check(), absl::OkStatus());
+  options.local = FreeName();
+  options.members = {options.local};
+  const absl::Status status = ListMembers(options);
   EXPECT_TRUE(status.ok()) << status;
 }
 

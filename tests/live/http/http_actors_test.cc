@@ -222,6 +222,15 @@ TEST_F(HttpActorsTest, TheActorsMemberJudgesTheClient_AndNotTheMemberThatForward
   EXPECT_TRUE(absl::IsPermissionDenied(forged.status())) << forged.status();
 }
 
+TEST(ForwardedCalls, KeepTheWholeIdentity) {
+  const Caller client{.identity = {.source = IdentitySource::kCertificate,
+                                   .subject = "CN=proxy",
+                                   .alternative_names = {"dns:proxy.test"},
+                                   .jwt_subject = "mallory"}};
+  Buffer request = internal::EncodeForwarded(client, HandlerId{231}, {});
+  EXPECT_EQ(internal::DecodeForwarded(request).value().Identity(), client.identity);
+}
+
 TEST_F(HttpActorsTest, AMemberThatHasNotEnabledThemRefusesForwardedCalls) {
   Start(/*host_enables=*/false);
   for (const char* path : {"bank/account/1/who", "bank/account/own/who"}) {

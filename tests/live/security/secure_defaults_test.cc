@@ -109,7 +109,9 @@ TEST_F(SecureDefaultsTest, CheckFindsAnAdminPortThatNeedsAToken) {
   EXPECT_THAT(warnings(Token("t") + Arguments{"--admin", ":7421"}), names_the_flag);
   EXPECT_THAT(warnings(Token("t") + Arguments{"--admin", "127.0.0.1:7421"}),
               ::testing::Not(names_the_flag));
-  EXPECT_THAT(warnings({"--admin", ":7421"}), ::testing::Not(names_the_flag));
+  EXPECT_THAT(warnings({"--admin", ":7421"}), names_the_flag);
+  EXPECT_THAT(warnings({"--admin", "127.0.0.1:7421", "--admin-host", "a.test"}), names_the_flag);
+  EXPECT_THAT(warnings({"--admin", ":7421", "--insecure"}), ::testing::Not(names_the_flag));
 }
 
 TEST_F(SecureDefaultsTest, GridnodeAndItsCheckRefuseAnOpenPort) {

@@ -164,7 +164,7 @@ TEST_F(JwtAuthenticatorTest, AccessTokensAreAccepted_AndOtherTypesRefused) {
   const auto of_type = [&](const std::string& type) {
     return Verdict(Sign(R"({"alg":"HS512","typ":")" + type + "\"}", Claims()));
   };
-  for (const char* type : {"jwt", "at+jwt", "at+JWT", "application/at+jwt"})
+  for (const char* type : {"jwt", "application/JWT", "at+jwt", "at+JWT", "application/at+jwt"})
     EXPECT_EQ(of_type(type), "") << type;
   for (const char* type : {"", "logout+jwt", "application/dpop+jwt", "text/at+jwt", "at+jwt2"})
     EXPECT_THAT(of_type(type), HasSubstr("typ is neither")) << type;

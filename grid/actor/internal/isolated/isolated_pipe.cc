@@ -48,6 +48,7 @@ void SetCaller(const Caller& caller, IsolatedFrame& frame) {
   frame.role = static_cast<uint8_t>(caller.identity.role);
   frame.subject = caller.identity.subject;
   frame.alternative_names = caller.identity.alternative_names;
+  frame.jwt_subject = caller.identity.jwt_subject;
 }
 Caller CallerOf(const IsolatedFrame& frame) {
   Caller caller{.host = frame.host,
@@ -57,7 +58,7 @@ Caller CallerOf(const IsolatedFrame& frame) {
                 .identity = {std::min(static_cast<IdentitySource>(frame.source),
                                       IdentitySource::kCertificate),
                              std::min(static_cast<CallerRole>(frame.role), CallerRole::kMember),
-                             frame.subject, frame.alternative_names}};
+                             frame.subject, frame.alternative_names, frame.jwt_subject}};
   std::copy_n(frame.instance.begin(), std::min(frame.instance.size(), caller.instance.size()),
               caller.instance.begin());
   return caller;

@@ -66,8 +66,8 @@ struct IsolatedFrame {
   bool nil = false;        // it has no body
   std::string host = {}, instance = {}, address = {}, tls_subject = {}, actor = {};
   bool client = false;
-  uint8_t source = 0, role = 0;  // with the next two, a CallerIdentity
-  std::string subject = {};
+  uint8_t source = 0, role = 0;  // with the next three, a CallerIdentity
+  std::string subject = {}, jwt_subject = {};
   std::vector<std::string> alternative_names = {};
   std::vector<uint64_t> published = {};                          // WirePublication
   std::string traceparent = {}, tracestate = {}, metadata = {};  // Sender::meta
@@ -79,7 +79,7 @@ struct IsolatedFrame {
   MSGPACK_DEFINE_MAP(what, id, start, epoch, time, max_frame_bytes, type_bytes, nil, host, instance,
                      address, tls_subject, actor, client, published, mode, traceparent, tracestate,
                      metadata, source, role, subject, alternative_names, node_settings, hook_failed,
-                     of_node, excess_us, topic, acknowledge);
+                     of_node, excess_us, topic, acknowledge, jwt_subject);
 };
 
 // An outcome as a payload, with all that its status carries, and back.

@@ -13,7 +13,8 @@ CallerIdentity ForwardedCall::Identity() const {
   return {.source = known ? static_cast<IdentitySource>(source) : IdentitySource::kNone,
           .role = is_operator ? CallerRole::kOperator : CallerRole::kClient,
           .subject = subject,
-          .alternative_names = alternative_names};
+          .alternative_names = alternative_names,
+          .jwt_subject = jwt_subject};
 }
 
 Buffer EncodeForwarded(const Caller& client, HandlerId handler, BytesView payload) {
@@ -23,7 +24,8 @@ Buffer EncodeForwarded(const Caller& client, HandlerId handler, BytesView payloa
                            .source = static_cast<uint8_t>(client.identity.source),
                            .is_operator = client.identity.role == CallerRole::kOperator,
                            .subject = client.identity.subject,
-                           .alternative_names = client.identity.alternative_names};
+                           .alternative_names = client.identity.alternative_names,
+                           .jwt_subject = client.identity.jwt_subject};
   Buffer request;
   Encode(call, request).IgnoreError();  // only a string of 4 GiB could fail
   request.Append(payload);

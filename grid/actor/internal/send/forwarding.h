@@ -28,8 +28,9 @@ struct ForwardedCall {
   bool is_operator = false;
   std::string subject = {};
   std::vector<std::string> alternative_names = {};
-  MSGPACK_DEFINE_MAP(handler, address, tls_subject, source, is_operator, subject,
-                     alternative_names);
+  std::string jwt_subject = {};
+  MSGPACK_DEFINE_MAP(handler, address, tls_subject, source, is_operator, subject, alternative_names,
+                     jwt_subject);
 
   CallerIdentity Identity() const;
 };
