@@ -178,6 +178,7 @@ class StreamHandler {
 
   // Opens a stream over `to`, a Connection or a Subroute. Errors: kInvalidArgument, not sent, for a
   // payload that can't be encoded, and those of Streamer::OpenStream.
+  template <typename = void>  // so that Open(to, {}) prefers the overload below
   absl::StatusOr<CallerStream> Open(const Streamer& to, const Payload& payload,
                                     OpenOptions options = {}) const {
     internal::ScratchBuffer bytes;

@@ -58,7 +58,7 @@ class AbandonedUploadsTest : public ScenarioTest {
   }
   // Writes one message, and cancels the stream. Returns its end.
   absl::Status Abandon(const std::string& disk) {
-    auto stream = kStore.Open(cluster().Peer(0, 1).Subroute(disk)).value();
+    auto stream = kStore.Open(cluster().Peer(0, 1).Subroute(disk), {}).value();
     stream.Write(std::string(kMessage, 'x'), [](const absl::Status&) {});
     testing::Probe<decltype(stream)::Result> end;
     stream.Read(end.Handler());
