@@ -62,19 +62,24 @@ class ActorSystem {
   //   kResourceExhausted: a limit was reached, which the error names.
   //   The errors of Directory::Register.
   //   The errors of the factory and of OnStart. The name is released after these.
-  template <typename Token = asio::use_awaitable_t<>>
-  auto Start(Name name, ActorFactory factory, ActorOptions options = {}, Token&& token = Token()) {
+  template <typename Token = asio::use_awaitable_t<>,
+            std::convertible_to<ActorFactory> Factory = ActorFactory,
+            std::convertible_to<ActorOptions> Options = ActorOptions>
+  auto Start(Name name, Factory&& factory, Options&& options = {}, Token&& token = Token()) {
+    // Move the arguments only here, because the caller's other arguments may still read them.
     return internal::Initiate<Token, absl::StatusOr<ActorHandle>>(
-        token, &ActorSystem::BeginStart, core_, std::move(name), std::move(factory),
-        std::move(options));
+        token, &ActorSystem::BeginStart, core_, std::move(name),
+        ActorFactory(std::forward<Factory>(factory)), ActorOptions(std::forward<Options>(options)));
   }
 
   // Registers `name` and opens a mailbox without an actor. Of `options` only the mailbox and the
   // directory settings apply. Errors as Start's.
-  template <typename Token = asio::use_awaitable_t<>>
-  auto OpenMailbox(Name name, ActorOptions options = {}, Token&& token = Token()) {
-    return internal::Initiate<Token, absl::StatusOr<Mailbox>>(token, &ActorSystem::BeginOpen, core_,
-                                                              std::move(name), std::move(options));
+  template <typename Token = asio::use_awaitable_t<>,
+            std::convertible_to<ActorOptions> Options = ActorOptions>
+  auto OpenMailbox(Name name, Options&& options = {}, Token&& token = Token()) {
+    return internal::Initiate<Token, absl::StatusOr<Mailbox>>(
+        token, &ActorSystem::BeginOpen, core_, std::move(name),
+        ActorOptions(std::forward<Options>(options)));
   }
 
   // Returns a handle for sending to the targets of `selector`. If an argument is invalid

@@ -17,6 +17,7 @@
 
 #include <boost/asio/use_awaitable.hpp>
 #include <chrono>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -108,19 +109,21 @@ class KindStarter {
   //   kCancelled, maybe executed: terminal cancellation.
   //     Both are not sent if no member was asked yet.
   //   Errors of the factory, of OnStart and of the directory there: executed.
-  template <typename Token = asio::use_awaitable_t<>>
-  auto Start(StartRequest request, Token&& token = Token()) {
-    return internal::Initiate<Token, absl::StatusOr<StartResult>>(token, &KindStarter::StartStart,
-                                                                  access(), std::move(request));
+  template <typename Token = asio::use_awaitable_t<>,
+            std::convertible_to<StartRequest> Request = StartRequest>
+  auto Start(Request&& request, Token&& token = Token()) {
+    return internal::Initiate<Token, absl::StatusOr<StartResult>>(
+        token, &KindStarter::StartStart, access(), StartRequest(std::forward<Request>(request)));
   }
 
   // Completes once the actor has stopped and its name is released. Fails with kNotFound, rejected,
   // if the member does not have the actor. A stop is not retried. Cancellation ends the wait, not
   // the stop.
-  template <typename Token = asio::use_awaitable_t<>>
-  auto Stop(StopRequest request, Token&& token = Token()) {
-    return internal::Initiate<Token, absl::StatusOr<StopResult>>(token, &KindStarter::StartStop,
-                                                                 access(), std::move(request));
+  template <typename Token = asio::use_awaitable_t<>,
+            std::convertible_to<StopRequest> Request = StopRequest>
+  auto Stop(Request&& request, Token&& token = Token()) {
+    return internal::Initiate<Token, absl::StatusOr<StopResult>>(
+        token, &KindStarter::StartStop, access(), StopRequest(std::forward<Request>(request)));
   }
 
   KindStarterStats Stats() const;

@@ -431,5 +431,22 @@ TEST_F(NodeTest, HostAddedKindsBeforeStartKeepsKindsAndErrors) {
   EXPECT_TRUE(absl::IsInvalidArgument(invalid.Start()));
 }
 
+TEST(ActorStartArguments, AFactoryMayCaptureFromOptionsThatAreMoved) {
+  Node node(
+      {.local = "http://127.0.0.1:" + std::to_string(live::FreePort()), .directory = "local"});
+  ASSERT_EQ(node.Start(), absl::OkStatus());
+  ActorOptions options{.trusted_callers = {"http://a:1"}};
+  size_t captured = 0;
+  const auto started = node.actors().Start(
+      *Name::Parse("r/k/a"),
+      [&captured, callers = options.trusted_callers] {
+        captured = callers.size();
+        return std::make_unique<CountingActor>();
+      },
+      std::move(options), asio::use_future);  // NOLINT(bugprone-use-after-move)
+  started.wait();
+  EXPECT_EQ(captured, 1u);
+}
+
 }  // namespace
 }  // namespace grid

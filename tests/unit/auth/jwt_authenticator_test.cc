@@ -170,6 +170,11 @@ TEST_F(JwtAuthenticatorTest, AccessTokensAreAccepted_AndOtherTypesRefused) {
     EXPECT_THAT(of_type(type), HasSubstr("typ is neither")) << type;
 }
 
+TEST_F(JwtAuthenticatorTest, AByteOrderMarkIsIgnored) {
+  const std::string mark = "\xEF\xBB\xBF";
+  EXPECT_EQ(Verdict(Sign(mark + R"({"alg":"HS512"})", mark + Claims())), "");
+}
+
 // As MinIO's nodes sign them: the access key is the subject, and there is no audience.
 TEST_F(JwtAuthenticatorTest, SubjectsThatAreNoHosts) {
   JwtOptions options = Options();
