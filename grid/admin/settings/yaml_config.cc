@@ -52,20 +52,22 @@ bool Mentions(const std::string& text, std::initializer_list<const char*> stems)
 // Faults after the first document are tolerated for the sake of files of version 1, unless the node
 // would then run without a security setting.
 bool MentionsSecurity(const std::string& text) {
-  return Mentions(text, {"token", "tls", "mutual", "insecure", "access-", "-rules", "jwt-",
+  return Mentions(text, {"token", "tls", "mutual", "insecure:", "access-", "-rules", "jwt-",
                          "client-tok", "operator-tok", "minio-cred", "plugins"});
 }
 
 // Whether the wrong one of two values for `key` could open the node to strangers.
 bool GuardsTheNode(const std::string& key) {
-  return MentionsSecurity(key) || key == "listen" || key == "admin";
+  return MentionsSecurity(key) || key == "insecure" || key == "listen" || key == "admin" ||
+         key == "http-calls" || key.ends_with("-ca") || key.ends_with("-cert");
 }
 
 // Whether a security setting is named anywhere in `root`, such as below a heading.
 bool HidesSecurity(const YAML::Node& root) {
   const std::vector<YAML::Node> scalars = ScalarsOf(root);
   return std::any_of(scalars.begin(), scalars.end(), [](const YAML::Node& node) {
-    return Mentions(node.Scalar(), {"mutual-tls", "access-rules", "token-file", "jwt-secret-file",
+    return node.Scalar() == "insecure" ||
+           Mentions(node.Scalar(), {"mutual-tls", "access-rules", "token-file", "jwt-secret-file",
                                     "tls-ca", "tls-cert", "tls-key", "minio-credentials"});
   });
 }
@@ -120,7 +122,8 @@ class Reader {
     for (const auto& entry : root) {
       absl::Status added = Add(entry.first, entry.second);
       if (added.ok()) continue;
-      if (GuardsTheNode(NormalKey(entry.first.Scalar()))) return added;
+      if (absl::IsAlreadyExists(added) || MentionsSecurity(entry.first.Scalar() + ":"))
+        return added;
       if (HidesSecurity(entry.second)) {
         return absl::InvalidArgumentError(
             absl::StrCat(added.message(), "; it has a security setting below it"));
@@ -152,7 +155,8 @@ class Reader {
       item = items_.insert(item, CLI::ConfigItem());
       item->name = *key;
     } else if (!is_list && GuardsTheNode(*key) && item->inputs != *values) {
-      return file_.Wrong(at, *key + " is listed twice, with different values");
+      return absl::AlreadyExistsError(
+          file_.Wrong(at, *key + " is listed twice, with different values").message());
     } else {
       file_.Warn(at, absl::StrCat(*key, " is listed twice; ",
                                   is_list ? "all its values count" : "the first value counts"));

@@ -6,6 +6,7 @@
 
 #include <array>
 #include <cerrno>
+#include <ctime>
 #include <system_error>
 #include <utility>
 #include <vector>
@@ -16,6 +17,13 @@
 #include "absl/strings/str_split.h"
 
 namespace grid::internal {
+namespace {
+
+uint64_t Nanoseconds(const auto& time) {
+  return static_cast<uint64_t>(time.tv_sec) * 1'000'000'000 + static_cast<uint64_t>(time.tv_nsec);
+}
+
+}  // namespace
 
 absl::StatusOr<std::string> ReadFolderId(const std::string& folder, int flags) {
   const std::string path = folder + "/!id";
@@ -32,8 +40,10 @@ absl::StatusOr<std::string> ReadFolderId(const std::string& folder, int flags) {
 FolderIdentity::FolderIdentity(std::filesystem::path path)
     : path_(std::move(path)),
       inode_(InodeAt(path_).value_or(Inode())),
-      id_(ReadFolderId(path_).value_or("")),
-      lacks_id_(id_.empty()) {
+      id_(ReadFolderId(path_).value_or("")) {
+  timespec now = {};
+  clock_gettime(CLOCK_REALTIME_COARSE, &now);  // the clock of files' times
+  opened_ = Nanoseconds(now);
   std::error_code error;
   for (std::filesystem::directory_iterator entry(path_, error), end;
        unused_ && !error && entry != end; entry.increment(error)) {
@@ -47,7 +57,7 @@ FolderIdentity::FolderIdentity(std::filesystem::path path, std::string_view pinn
   // A text that can't be read leaves an identity that matches no folder.
   if (words.size() != 5 || !absl::SimpleAtoi(words[0], &inode_.device) ||
       !absl::SimpleAtoi(words[1], &inode_.number) || !absl::SimpleAtoi(words[2], &inode_.birth) ||
-      !absl::SimpleAtob(words[3], &lacks_id_) || !absl::WebSafeBase64Unescape(words[4], &id_)) {
+      !absl::SimpleAtoi(words[3], &opened_) || !absl::WebSafeBase64Unescape(words[4], &id_)) {
     inode_ = {};
   }
 }
@@ -59,38 +69,45 @@ std::string FolderIdentity::Pin() {
     Check().IgnoreError();
     lock.lock();
   }
-  return absl::StrCat(inode_.device, ".", inode_.number, ".", inode_.birth, ".", lacks_id_, ".",
+  return absl::StrCat(inode_.device, ".", inode_.number, ".", inode_.birth, ".", opened_, ".",
                       absl::WebSafeBase64Escape(id_));
 }
 
-std::optional<FolderIdentity::Inode> FolderIdentity::InodeAt(const std::filesystem::path& path) {
+std::optional<FolderIdentity::Inode> FolderIdentity::InodeAt(const std::filesystem::path& path,
+                                                             bool or_change) {
   struct statx status = {};
-  if (statx(AT_FDCWD, path.c_str(), 0, STATX_INO | STATX_BTIME, &status) != 0) return std::nullopt;
-  if ((status.stx_mask & STATX_BTIME) == 0) status.stx_btime = {};
+  if (statx(AT_FDCWD, path.c_str(), 0, STATX_INO | STATX_BTIME | STATX_MTIME, &status) != 0)
+    return std::nullopt;
+  if ((status.stx_mask & STATX_BTIME) == 0)
+    status.stx_btime = or_change ? status.stx_mtime : statx_timestamp();
   return Inode{.device = uint64_t{status.stx_dev_major} << 32 | status.stx_dev_minor,
                .number = status.stx_ino,
-               .birth = static_cast<uint64_t>(status.stx_btime.tv_sec) * 1'000'000'000 +
-                        status.stx_btime.tv_nsec};
+               .birth = Nanoseconds(status.stx_btime)};
 }
 
-absl::StatusOr<uint64_t> FolderIdentity::Check() { return Compare(/*uses=*/true); }
-
-absl::StatusOr<uint64_t> FolderIdentity::Compare(bool uses) {
+absl::StatusOr<uint64_t> FolderIdentity::Check() {
   const std::optional<Inode> inode = InodeAt(path_);
   if (!inode.has_value()) {
     return absl::UnavailableError(absl::StrCat("can't open the state folder ", path_.string(), ": ",
                                                std::generic_category().message(errno)));
   }
   const absl::StatusOr<std::string> id = ReadFolderId(path_, O_NONBLOCK);
-  const bool lacks_id = absl::IsNotFound(id.status());
+  std::unique_lock lock(mutex_);
+  const bool same_inode = *inode == inode_, same_id = id.ok() && *id == id_, had_id = !id_.empty();
+  lock.unlock();
+  // An operator may delete the id, and any process that opens the folder then makes a new one.
+  const auto has_new_id = [&] {
+    return !had_id || InodeAt(path_ / "!id", /*or_change=*/true).value_or(Inode()).birth > opened_;
+  };
+  const bool same = same_id || (same_inode && (!id.ok() || has_new_id()));
   // A new volume has no id. Neither has a bare mount point, but that shares its parent's device.
   const bool new_volume =
-      lacks_id &&
+      !same && absl::IsNotFound(id.status()) &&
       InodeAt((path_ / "").parent_path().parent_path()).value_or(*inode).device != inode->device;
 
-  const std::lock_guard lock(mutex_);
-  const bool same_inode = *inode == inode_, same_id = id.ok() && *id == id_;
-  if (!same_id && !(same_inode && (lacks_id_ || !id.ok()))) {
+  lock.lock();
+  // Another thread may have taken this very folder meanwhile.
+  if (!same && !(*inode == inode_ && !same_inode)) {
     if (!unused_ || !(id.ok() || new_volume)) {
       return absl::UnavailableError(absl::StrCat(
           path_.string(),
@@ -102,8 +119,7 @@ absl::StatusOr<uint64_t> FolderIdentity::Compare(bool uses) {
   if (!same_inode) ++mounts_;
   inode_ = *inode;
   if (id.ok()) id_ = *id;
-  if (id.ok() || lacks_id) lacks_id_ = lacks_id;
-  if (uses) unused_ = false;
+  unused_ = false;
   return mounts_;
 }
 

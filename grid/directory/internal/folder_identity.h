@@ -1,7 +1,7 @@
 // FolderIdentity: recognizes the folder that a state store has opened, while others may take its path.
 //
 // The folder's id identifies it, because a new mount keeps that. The kernel reuses the numbers of devices
-// and inodes, so these count only while the id is missing, and until the folder has a new one. No
+// and inodes, so these count only while the id is missing, or was made after the opening. No
 // descriptor stays open, which would block an unmount. Thread-safe.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_FOLDER_IDENTITY_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_FOLDER_IDENTITY_H_
@@ -34,8 +34,6 @@ class FolderIdentity {
   // Before and after each use of the folder. Returns a number that changes with each new mount, or
   // kUnavailable while the path leads to another folder, such as the bare mount point. It waits for the disk.
   absl::StatusOr<uint64_t> Check();
-  // The same without a use, to notice that the id was deleted before a new one is written.
-  void Observe() { Compare(/*uses=*/false).IgnoreError(); }
   // Counts as a use, and returns a text without commas and spaces. It waits for the disk only before the
   // first use.
   std::string Pin();
@@ -48,14 +46,14 @@ class FolderIdentity {
     bool operator==(const Inode&) const = default;
   };
 
-  static std::optional<Inode> InodeAt(const std::filesystem::path& path);
-  absl::StatusOr<uint64_t> Compare(bool uses);
+  // With `or_change`, the time of the last change replaces an unknown `birth`.
+  static std::optional<Inode> InodeAt(const std::filesystem::path& path, bool or_change = false);
 
   const std::filesystem::path path_;
-  std::mutex mutex_;  // never held while waiting for the disk
+  uint64_t opened_ = 0;  // in ns
+  std::mutex mutex_;     // never held while waiting for the disk
   Inode inode_ ABSL_GUARDED_BY(mutex_);
   std::string id_ ABSL_GUARDED_BY(mutex_);
-  bool lacks_id_ ABSL_GUARDED_BY(mutex_) = true;  // at the last look
   // The folder has no states, and none was asked for. It may be a mount point that awaits its mount.
   bool unused_ ABSL_GUARDED_BY(mutex_) = true;
   uint64_t mounts_ ABSL_GUARDED_BY(mutex_) = 0;

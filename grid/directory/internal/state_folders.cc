@@ -121,12 +121,7 @@ void RereadFolder(const std::string& path) {
   // Replace an id only at the second miss, because a restore may be about to bring it back.
   const bool make_id = in_use && known.lacks_id;
   const bool had_id = !known.id.empty();
-  const auto identities = opened.identities;
   lock.unlock();
-  for (const auto& [other, weak] : identities) {
-    if (const auto identity = weak.lock(); identity != nullptr && other == path)
-      identity->Observe();
-  }
   // Write nothing into a bare mount point, because some file systems mount only on an empty folder.
   std::error_code ignored;
   const absl::StatusOr<std::string> found =

@@ -127,9 +127,14 @@ TEST(StateFoldersTest, AnIdleStoreKeepsItsFolderWhoseIdIsDeletedAndReplaced) {
   InOwnProcess([](const std::string& folder) {
     const auto store = *MakeFolderStateStore(folder);
     Require(Saves(*store, "r/k/a", "7"));
-    const std::string id = IdOf(folder);
+    const auto opened = fs::file_time_type::clock::now();
+    // Wait until the coarse clock of files has passed the opening.
+    Await([&] {
+      std::ofstream(folder + "/!tick") << "now";
+      return fs::last_write_time(folder + "/!tick") > opened;
+    });
     fs::remove(folder + "/!id");
-    Await([&] { return IdOf(folder) != id; });
+    std::ofstream(folder + "/!id") << "of another process";
     Require(Loaded(*store, "r/k/a") == "7");
   });
 }

@@ -452,14 +452,16 @@ TEST(EtcdPrefixTest, AFlushRemovesItsKeysThatHaveNoLeaseOrNoSession) {
   const auto write = [&](boost::json::object put) {
     ASSERT_EQ(caller.Ask("/v3/kv/txn", keys::Transaction({}, {std::move(put)})), absl::OkStatus());
   };
-  const auto held_in = [](const char* prefix) {
-    return keys::ValueText(prefix, "http://a:1", 1, 1, Holding::kExclusive, {}, 0);
+  const auto held_in = [](const std::string& prefix) {
+    const uint64_t incarnation = prefix == "grid/staging/" ? 2 : 1;
+    return keys::ValueText(prefix, "http://a:1", incarnation, 1, Holding::kExclusive, {}, 0);
   };
   for (const char* lease : {"7", "8"})
     ASSERT_EQ(caller.Ask("/v3/lease/grant", {{"ID", lease}, {"TTL", "600"}}), absl::OkStatus());
   constexpr uint64_t kCopies = 150;
   for (uint64_t i = 0; i < kCopies; ++i)
     write(keys::PutWithoutLease(absl::StrCat("grid/r/k/", i, "!"), held_in("grid/")));
+  write(keys::PutWithoutLease("grid/r/k/moved!", held_in("former/")));
   write(keys::Put("grid/r/k/orphan!", held_in("grid/"), 7));
   write(
       keys::PutWithoutLease("grid/!member/http://a:1", R"({"incarnation":1,"lease":"8","ttl":2})"));
@@ -474,7 +476,7 @@ TEST(EtcdPrefixTest, AFlushRemovesItsKeysThatHaveNoLeaseOrNoSession) {
   testing::Probe<absl::StatusOr<uint64_t>> flushed;
   directory->Flush(seconds(50), flushed.Handler());
   ASSERT_TRUE(RunIo(io, [&] { return flushed.done(); }, seconds(60)));
-  EXPECT_EQ(flushed.value().value_or(0), kCopies + 1) << flushed.value().status();
+  EXPECT_EQ(flushed.value().value_or(0), kCopies + 2) << flushed.value().status();
   ASSERT_EQ(caller.Ask("/v3/kv/range", keys::Range("grid/", "grid0")), absl::OkStatus());
   std::set<std::string> left;
   for (const boost::json::object& pair : keys::Pairs(caller.response))

@@ -233,6 +233,18 @@ TEST_F(WaysInTest, ASecuritySettingWithTwoValuesIsRefused) {
   }
 }
 
+TEST_F(WaysInTest, AnotherProgramsDocumentIsStillOnlyAWarning) {
+  for (const char* other :
+       {"admin: {email: a}", "listen: {port: 80}", "insecure_skip_verify: false"}) {
+    const std::string config = Saved("c", "local: " + plain_.node + "\n---\n" + other);
+    EXPECT_EQ(Check({"--config", config}).status, 1) << other;
+  }
+  EXPECT_EQ(
+      Check({"--config", Saved("c", "local: " + plain_.node + "\n---\nnode: {insecure: false}")})
+          .status,
+      2);
+}
+
 TEST_F(WaysInTest, CheckShowsTheFlagsOfGridnode) {
   const Result result =
       Check({"--local", plain_.node, "--kinds", "demo", "--plugins", dir_.File("")});

@@ -431,6 +431,29 @@ TEST_F(EtcdBackendTest, AFlushFailsIfASessionCannotBeRevoked) {
   EXPECT_TRUE(http_->waiting.empty());
 }
 
+TEST_F(EtcdBackendTest, TheNextAttemptOfAFlushKeepsTheCount_AndSkipsForeignStates) {
+  const Said held = {200, R"({"result":{"TTL":"6"}})"};
+  const auto page = [](const std::string& key, bool more) {
+    return Said{200, absl::StrCat(R"({"more":)", more ? "true" : "false",
+                                  R"(,"kvs":[{"lease":"5","key":")", EtcdBase64(key), R"("}]})")};
+  };
+  FlushUntilRevocation();
+  for (const Said& said :
+       {Said{200, "{}"}, held, page("p/r/k/a!", true), held, page("p/s/!state/r/k/a", true), kAway})
+    Answer(said);
+  EXPECT_TRUE(absl::IsUnavailable(status_)) << status_;
+
+  uint64_t removed = 0;
+  backend_->Flush(seconds(5), [&](const auto& count) { removed = count.value(); });
+  Answer({200, R"({"ID":"9"})"});
+  Answer({200, InTransaction(R"({"kvs":[{"lease":"8"}]})")});
+  Answer(held);
+  EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64("p/s/\"")));
+  Answer(page("p/t/k/b!", false));
+  Answer(held);
+  EXPECT_EQ(removed, 2u);
+}
+
 TEST_F(EtcdBackendTest, AFlushFailsIfItsBlockingKeyHasExpired) {
   FlushUntilRevocation();
   Answer({404, R"({"error":"etcdserver: requested lease not found","code":5})"});

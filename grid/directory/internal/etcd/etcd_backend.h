@@ -26,6 +26,8 @@
 
 namespace grid::internal {
 
+struct EtcdFlushProgress;
+
 using EtcdFeeds = std::vector<std::shared_ptr<WatchedKeys>>;
 
 class EtcdBackend final : public DirectoryBackend {
@@ -94,6 +96,7 @@ class EtcdBackend final : public DirectoryBackend {
   const int64_t ttl_s_;
   const Duration attempt_;
   uint64_t incarnation_ = 0;  // the one that has lease_
+  std::shared_ptr<EtcdFlushProgress> flush_progress_;
   uint64_t lease_ = 0;        // 0: none
   bool replaced_ = false;     // a newer incarnation has revoked it, and was there when last asked
   // The member's key, which names its lease. Registrations compare its revision.
