@@ -42,7 +42,7 @@ FolderIdentity::FolderIdentity(std::filesystem::path path)
       inode_(InodeAt(path_).value_or(Inode())),
       id_(ReadFolderId(path_).value_or("")) {
   timespec now = {};
-  clock_gettime(CLOCK_REALTIME_COARSE, &now);  // the clock of files' times
+  clock_gettime(CLOCK_REALTIME, &now);
   opened_ = Nanoseconds(now);
   std::error_code error;
   for (std::filesystem::directory_iterator entry(path_, error), end;

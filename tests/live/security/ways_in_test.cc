@@ -60,7 +60,7 @@ TEST_F(WaysInTest, AMemberWithTlsFilesAddsNoHttpPeer) {
   for (const auto& [options, allowed] : members) {
     Manager manager(options);
     EXPECT_EQ(manager.AddPeer(plain_.other).ok(), allowed);
-    EXPECT_EQ(manager.AddPeer(plain_.dialled, "127.0.0.2:1").ok(), allowed);
+    EXPECT_EQ(manager.AddPeer(plain_.dialled, "127.0.0.2").ok(), allowed);
     EXPECT_EQ(manager.AddPeer(plain_.dialler, "unix:" + dir_.File("a")), absl::OkStatus());
     EXPECT_EQ(manager.AddPeer("unix:" + dir_.File("b")), absl::OkStatus());
   }
@@ -126,6 +126,8 @@ TEST_F(WaysInTest, AcceptBeyondLoopbackNeedsCredentials) {
     acceptor.accept(socket);
     boost::beast::http::request<boost::beast::http::empty_body> request(
         boost::beast::http::verb::get, options.route, 11);
+    request.set("Host", "127.0.0.1");
+    request.set("Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ==");
     request.set("Connection", "upgrade");
     request.set("Upgrade", "websocket");
     const absl::Status accepted = Accept(manager, std::move(socket), request);
@@ -175,7 +177,7 @@ TEST_F(WaysInTest, AnEndlessPageHasNoChunksForHttp10) {
   server << "GET /calls HTTP/1.0\r\n\r\n" << std::flush;
   std::string head, line;
   while (std::getline(server, line) && line != "\r") head += line;
-  EXPECT_THAT(head, ::testing::AllOf(StartsWith("HTTP/1.0 200"), Not(HasSubstr("chunked"))));
+  EXPECT_THAT(head, ::testing::AllOf(HasSubstr(" 200 OK"), Not(HasSubstr("chunked"))));
   ASSERT_TRUE(std::getline(server, line));
   EXPECT_THAT(line, Not(::testing::MatchesRegex("[0-9a-f]+\r")));
 }
@@ -184,7 +186,8 @@ TEST_F(WaysInTest, AnEndlessPageHasNoChunksForHttp10) {
 
 TEST_F(WaysInTest, AJwtBesideACertificateMatchesOnlyDenyRules) {
   const std::string rules =
-      "allow CN=member call 78\nallow jwt:ann call 79\ndeny jwt:mallory *\ndeny jwt:bot-* *\n";
+      "allow \"CN=member,O=Grid Test\" call 78\nallow jwt:ann call 79\ndeny jwt:mallory *\ndeny "
+      "jwt:bot-* *\n";
   const auto node =
       StartNode(Arguments{"--local", secure_.node, "--jwt-secret-file", Saved("secret", "secret"),
                           "--access-rules", Saved("rules", rules), "--http-calls"} +

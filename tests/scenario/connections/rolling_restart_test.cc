@@ -127,9 +127,9 @@ class Service {
       Adjust(node, same_names, manager);
     };
     options.setup = [this](int node, Manager& manager) { Setup(node, manager); };
-    cluster_.emplace(options);
+    cluster_ = &owned_cluster_.emplace(options);
   }
-  ~Service() { cluster_.reset(); }
+  ~Service() { owned_cluster_.reset(); }
 
   testing::Cluster& cluster() { return *cluster_; }
   int servers() const { return static_cast<int>(servers_.size()); }
@@ -294,7 +294,8 @@ class Service {
   std::map<int, TimePoint> drain_limits_;  // by process
   int processes_ = 0;
   bool faults_ = false;
-  std::optional<testing::Cluster> cluster_;
+  std::optional<testing::Cluster> owned_cluster_;
+  testing::Cluster* cluster_ = nullptr;  // for handlers, which also run while it is destroyed
 };
 
 // Odd seeds inject faults. The last client stays idle.
