@@ -34,7 +34,7 @@ ALLOCATIONS = {
     loads.echo(loads.GRID, 16): 2.9,
 }
 
-# Of a call between two sessions without I/O. g++ 12 needs about 4,200, and the rest is room for other versions.
+# Of a call between two sessions without I/O. GCC 16 needs about 4,300, and the rest is room for other versions.
 # A checksum that does not use AVX2 needs 5,650.
 INSTRUCTIONS = 5200
 BATCH = 256  # calls in each iteration of that benchmark
