@@ -454,9 +454,15 @@ void WorkerPool::Monitor() {
   bool was_exhausted = false;
   std::unique_lock lock(mutex_);
   while (!stopping_) {
-    watch_.wait_until(lock, next_check, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    const auto has_work = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
       return watching_ || !ended_.empty() || stopping_ || watchdog_due_;
-    });
+    };
+    // Wait without a deadline, because a libstdc++ that converts one to the wall clock overflows.
+    if (next_check == Clock::time_point::max()) {
+      watch_.wait(lock, has_work);
+    } else {
+      watch_.wait_until(lock, next_check, has_work);
+    }
     Workers ended;
     ended.swap(ended_);
     std::string trouble;
