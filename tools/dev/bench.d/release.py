@@ -69,5 +69,5 @@ def build(root: pathlib.Path, folder: pathlib.Path, programs: Collection[str], j
     # The release predates GCC 16, which has new warnings, and its preset asks for a linker that may be missing.
     return (run("cmake", "-S", str(source), "--preset", "release", "-B", str(tree), "-DGRID_BUILD_TESTS=OFF",
                 "-DGRID_TEST_INSTALL=OFF", "-DGRID_INSTALL=OFF", "-DGRID_WERROR=OFF", "-DGRID_LLD=OFF",
-                "-DCMAKE_CXX_FLAGS=-D_GLIBCXX_CISO646", "--no-warn-unused-cli", "--log-level=WARNING")
+                "-DCMAKE_CXX_FLAGS=-D_GLIBCXX_CISO646", "-Wno-unused-cli", "--log-level=WARNING")
             and run("cmake", "--build", str(tree), "-j", jobs, "--target", *sorted(programs), "--", "-k", "0"))
