@@ -136,6 +136,7 @@ class AdminServerImpl final : public AdminServer {
     asio::post(io_, [this] {
       closing_ = true;
       error_code ignored;
+      uninherited_.clear();
       for (tcp::acceptor& acceptor : acceptors_) acceptor.close(ignored);
       for (const auto& stream : evictable_) stream->channel.Close();
       for (const auto& stream : endless_) stream->channel.Close();
@@ -197,6 +198,7 @@ class AdminServerImpl final : public AdminServer {
     if (!error) acceptor.bind(endpoint, error);
     if (!error) acceptor.listen(tcp::acceptor::max_listen_connections, error);
     if (error) return error;
+    uninherited_.emplace_back(acceptor.native_handle());
     acceptors_.push_back(std::move(acceptor));
     only_loopback_ &= internal::IsLoopback(endpoint);
     return {};
@@ -290,6 +292,7 @@ class AdminServerImpl final : public AdminServer {
   asio::io_context io_{1};
   asio::executor_work_guard<asio::io_context::executor_type> work_{io_.get_executor()};
   std::list<tcp::acceptor> acceptors_;
+  std::list<internal::Uninherited> uninherited_;
   std::list<std::shared_ptr<AdminConnection>> endless_;  // connections that get a page without end
   std::list<std::shared_ptr<AdminConnection>> evictable_;  // the others, by their last request
   size_t endless_mounted_ = 0;                             // such pages of Respond

@@ -48,7 +48,6 @@ HttpConnection::HttpConnection(PlainRequest& first, Clock& clock, const HttpCall
       changed_(*first.io, asio::steady_timer::time_point::max()),
       input_(TextOfFirst(first)),
       lines_changed_(*first.io, asio::steady_timer::time_point::max()) {
-  channel_->Uninherit();
   channel_->EndWhenSilentFor(
       std::max(std::chrono::ceil<std::chrono::seconds>(options.idle_timeout), kLeastSilence));
 }

@@ -35,10 +35,10 @@
 #include <utility>
 
 #include "absl/status/statusor.h"
+#include "grid/base/uninherited.h"
 #include "grid/transport/frame_writer.h"
 #include "grid/transport/tls_records.h"
 #include "grid/transport/transport.h"
-#include "grid/transport/uninherited.h"
 #include "serialization/bytes.h"
 
 namespace grid::internal {
@@ -65,12 +65,13 @@ class Channel {
   using Socket = asio::basic_stream_socket<asio::ip::tcp, executor_type>;
   using TlsStream = asio::ssl::stream<Socket&>;
 
-  // `tls` null: plain.
+  // `tls` null: plain. No child of this process inherits the socket.
   Channel(Socket socket, asio::ssl::context* tls) : socket_(std::move(socket)) {
+    if (socket_.is_open()) uninherited_.emplace(socket_.native_handle());
     if (tls != nullptr) tls_.emplace(socket_, *tls);
   }
   // Goes on with a TLS session whose handshake is done; takes over the caller's reference.
-  Channel(Socket socket, AdoptedTls tls) : socket_(std::move(socket)) {
+  Channel(Socket socket, AdoptedTls tls) : Channel(std::move(socket), nullptr) {
     if (tls.session != nullptr) tls_.emplace(socket_, tls.session);
   }
   Channel(const Channel&) = delete;
@@ -92,9 +93,6 @@ class Channel {
   // Before EndHandshake. The bytes must live until the operation has completed.
   asio::awaitable<std::tuple<error_code, size_t>> ReadSome(asio::mutable_buffer into);
   asio::awaitable<error_code> WriteAll(std::string_view bytes);
-
-  // Keeps the socket, which is connected, from children that this process forks.
-  void Uninherit() { uninherited_.emplace(socket_.native_handle()); }
 
   // Gives the connection to the caller, to go on with it on another I/O thread, and closes the
   // Channel. Nothing may be under way. What TLS has read ahead is appended to `leftover`.

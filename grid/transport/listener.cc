@@ -21,12 +21,12 @@
 #include "grid/base/descriptors.h"
 #include "grid/base/host_url.h"
 #include "grid/base/log_limit.h"
+#include "grid/base/uninherited.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/channel.h"
 #include "grid/transport/server_handshake.h"
 #include "grid/transport/socket_options.h"
-#include "grid/transport/uninherited.h"
 #include "grid/transport/unix_socket.h"
 
 namespace grid::internal {

@@ -6,6 +6,7 @@
 #include <boost/asio/error.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <chrono>
+#include <map>
 #include <optional>
 #include <utility>
 
@@ -103,6 +104,7 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
         self->OnConnect(socket, endpoint, ec);
       });
     }
+    uninherited_.try_emplace(socket.get(), socket->native_handle());
     ApplyBeforeConnect(*socket, options_);
     IoStrand::Of(io_).Begin(
         [self = shared_from_this(), socket, endpoint](const error_code& error) {
@@ -114,6 +116,7 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
   void OnConnect(const std::shared_ptr<Channel::Socket>& socket, const tcp::endpoint& endpoint,
                  error_code ec) {
     std::erase(trying_, socket);
+    uninherited_.erase(socket.get());
     if (done_ == nullptr) return;
     // With nobody listening on a port of the ephemeral range, the kernel may pick that very port
     // for us and connect the socket to itself.
@@ -138,6 +141,7 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
   void Finish(Connected result) {
     if (done_ == nullptr) return;
     head_start_.Clear();
+    uninherited_.clear();
     for (const auto& socket : std::exchange(trying_, {})) {
       error_code ignored;
       socket->close(ignored);
@@ -157,6 +161,7 @@ class TcpConnector::Race : public std::enable_shared_from_this<Race> {
   size_t next_ = 0;
   bool refused_ = false;  // at any of the addresses
   std::vector<std::shared_ptr<Channel::Socket>> trying_;
+  std::map<const Channel::Socket*, Uninherited> uninherited_;
   absl::AnyInvocable<void(Connected)> done_;  // null once called
 };
 

@@ -159,7 +159,6 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     // TLS reads ahead, so the bytes that a frame lacks may not be missing from the socket.
     if (channel_.tls() == nullptr) mark_timer_.emplace(io_, *clock_, [this] { OnMarkTimer(); });
     channel_.EndHandshake();
-    if (channel_.socket().is_open()) channel_.Uninherit();
   }
 
   void Start(TransportHandler* handler) {

@@ -7,6 +7,7 @@ set(grid_cold_code
     grid/base/standard_error_log
     grid/base/text_cursor
     grid/base/text_file
+    grid/base/uninherited_signals
     grid/rpc/beast_accept
     grid/rpc/jwt_authenticator
     grid/rpc/metrics

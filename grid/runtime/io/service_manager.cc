@@ -13,6 +13,7 @@
 #include <thread>
 
 #include "absl/cleanup/cleanup.h"
+#include "grid/base/uninherited_signals.h"
 #include "handlers/internal/resources.h"
 
 namespace grid::internal {
@@ -33,8 +34,12 @@ int NextSignal(boost::asio::io_context& io, boost::asio::signal_set& signals) {
 
 absl::Status RunUntilSignal(const ServiceSteps& steps) {
   boost::asio::io_context io(1);
-  boost::asio::signal_set signals(io, SIGTERM, SIGINT);
-  if (steps.reload != nullptr) signals.add(SIGHUP);
+  boost::asio::signal_set signals(io);
+  const UninheritedSignals uninherited({SIGTERM, SIGINT, SIGHUP}, [&] {
+    signals.add(SIGTERM);
+    signals.add(SIGINT);
+    if (steps.reload != nullptr) signals.add(SIGHUP);
+  });
   if (absl::Status status = steps.start(); !status.ok()) return status;
   NotifySystemd("READY=1");
   while (NextSignal(io, signals) == SIGHUP) {

@@ -2,6 +2,7 @@
 // that they are not its own.
 #include <gtest/gtest.h>
 #include <pthread.h>
+#include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -19,6 +20,7 @@
 
 #include "grid/manager.h"
 #include "grid/node.h"
+#include "grid/runtime/io/service_manager.h"
 #include "grid/shared_listener.h"
 #include "tests/live/own_address.h"
 #include "tests/sanitized.h"
@@ -120,6 +122,16 @@ class ForkThreads : public ::testing::Test {
 
   Pair pair_;
 };
+
+TEST_F(ForkThreads, ChildOfAServerEndsAtSigterm) {
+  int result = 0;
+  const auto start = [&] {
+    result = InChild([] { return raise(SIGTERM); });
+    return absl::CancelledError();
+  };
+  EXPECT_TRUE(absl::IsCancelled(internal::RunUntilSignal({.start = start, .stop = nullptr})));
+  EXPECT_EQ(result, -SIGTERM);
+}
 
 TEST_F(ForkThreads, Child_IsRefusedEverythingAtOnce) {
   Stream stream = *pair_.peer.OpenStream(kReadAll, {}, {.has_input = true});

@@ -1,4 +1,4 @@
-#include "grid/transport/uninherited.h"
+#include "grid/base/uninherited.h"
 
 #include <fcntl.h>
 #include <pthread.h>

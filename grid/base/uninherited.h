@@ -6,8 +6,8 @@
 // not closed, as objects that the child has inherited still hold its number.
 //
 //   Uninherited uninherited_{socket.native_handle()};   // must go before the socket is closed
-#ifndef GRID_GRID_TRANSPORT_UNINHERITED_H_
-#define GRID_GRID_TRANSPORT_UNINHERITED_H_
+#ifndef GRID_GRID_BASE_UNINHERITED_H_
+#define GRID_GRID_BASE_UNINHERITED_H_
 
 namespace grid::internal {
 
@@ -24,4 +24,4 @@ class Uninherited {
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_TRANSPORT_UNINHERITED_H_
+#endif  // GRID_GRID_BASE_UNINHERITED_H_
