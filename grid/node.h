@@ -48,8 +48,8 @@ namespace grid {
 class Node;
 
 namespace internal {
-// The kinds that a running node hosts; null if it has no directory. Valid as long as the node.
-const KindTable* HostedKindsOf(const Node& node);
+// The kinds that a running node hosts now; null if it has no directory.
+std::shared_ptr<const KindTable> HostedKindsOf(const Node& node);
 class ProgramReporter;
 std::shared_ptr<ProgramReporter> ProgramReporterOf(const Node& node);
 struct DirectoryReport;
@@ -215,7 +215,7 @@ class Node {
  private:
   struct Inside;
   friend absl::Status Serve(Node& node);
-  friend const KindTable* internal::HostedKindsOf(const Node& node);
+  friend std::shared_ptr<const KindTable> internal::HostedKindsOf(const Node& node);
   friend std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Node& node);
   friend internal::DirectoryReport internal::DirectoryReportOf(const Node& node);
   friend internal::NodeAdditions& internal::AdditionsOf(Node& node);

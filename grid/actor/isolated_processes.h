@@ -23,8 +23,9 @@
 // says when the actor's context has a system. When the
 // actor is stopped, its name is released once the process has ended. That happens after OnStop, or
 // when the process is killed after 5 s plus its stop hook's timeout. StopMode::kKill and a lost lease
-// kill the process at once, without OnStop, except as ActorOptions::fenced_stop_hook says. The process
-// leaves SIGINT and SIGTERM to its host.
+// kill the process at once, without OnStop, except as ActorOptions::fenced_stop_hook says. After an
+// orderly stop, the process gets another 5 s for its exit handlers. It leaves SIGINT, SIGTERM and SIGHUP
+// to its host. Its own children get the usual actions of these signals.
 #ifndef GRID_GRID_ACTOR_ISOLATED_PROCESSES_H_
 #define GRID_GRID_ACTOR_ISOLATED_PROCESSES_H_
 
@@ -50,8 +51,8 @@ struct IsolatedProcessesStats {
   uint64_t frame_limit = 0;    // messages refused because of max_frame_bytes
 };
 
-// Returns nullopt in the host program. In the process of an actor it runs the actor and ends the
-// process; if it returns a value, exit with that status. Call it before starting threads or opening
+// Returns nullopt in the host program. In the process of an actor it runs the actor, and then
+// returns the status with which main must exit. Call it before starting threads or opening
 // files. `client` says how the actor reaches other actors (isolated_client.h). Without it, the actor
 // gets its member's credentials at its first ActorContext::system, and becomes a client of the
 // cluster. With it, even if it returns an empty client, the process gets no credentials.

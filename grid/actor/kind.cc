@@ -66,6 +66,8 @@ absl::Status Kind::Check() const {
   if (replace_rate < 1 || replace_rate > 10'000) {
     status.Update(absl::InvalidArgumentError("replace_rate: must be 1 to 10000"));
   }
+  if (start_timeout.count() < 1 || start_timeout > std::chrono::milliseconds(UINT32_MAX))
+    status.Update(absl::InvalidArgumentError("start_timeout: must be 1 ms to 49 days"));
   if (subscriptions.size() > 1'000 || (!subscriptions.empty() && !activation.on_call())) {
     status.Update(absl::InvalidArgumentError(
         "subscriptions: at most 1000, and only with Activation::OnCall"));

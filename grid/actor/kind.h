@@ -35,7 +35,7 @@
 namespace grid {
 
 namespace internal {
-// A loaded plugin. It stays open and valid until the process ends.
+// A loaded plugin, or the script of a Python kind. The descriptor is open while this object exists.
 struct PluginFile {
   std::string path = {};
   int descriptor = -1;
@@ -43,6 +43,7 @@ struct PluginFile {
 };
 // A member's attribute: the paths of its kinds with Kind::revive, separated by commas.
 inline constexpr char kRevivedKinds[] = "grid-revives";
+inline constexpr std::chrono::milliseconds kDefaultStartTimeout{10'000};
 }  // namespace internal
 
 // The parameters of a start, by key. Their number and size have the same limits as attributes. The
@@ -67,7 +68,9 @@ struct StartArguments {
   Caller caller = {};        // the requesting process; no address if it is this one
   // The start asks for a process of its own, whatever the Kind's placement says.
   bool isolated = false;
-  const internal::PluginFile* plugin = nullptr;  // for the library: that of the Kind
+  // For the library: those of the Kind.
+  std::shared_ptr<const internal::PluginFile> plugin = nullptr;
+  std::chrono::milliseconds start_timeout = internal::kDefaultStartTimeout;
 };
 
 // When the actors of a Kind start.
@@ -163,12 +166,12 @@ struct Kind {
   std::vector<Subscription> subscriptions = {};
   // Of two kinds with one path, the one with the greater version is hosted. A running Node then stops
   // the older actors with StopMode::kAfterQueue, unless their activation is Explicit. They keep only the
-  // state that they have saved (grid/docs/plugins.md).
+  // state that they have saved (grid/docs/plugins.md). The older Kind is destroyed after its last actor.
   uint64_t version = 0;
   // How many older actors each member stops in a second, and at a time; 1 to 10,000.
   size_t replace_rate = 100;
   // For the library: the plugin that the process of an isolated actor must load.
-  const internal::PluginFile* plugin = nullptr;
+  std::shared_ptr<const internal::PluginFile> plugin = nullptr;
   // For a Node: an actor is started again, without a call and without start parameters, when it has
   // ended with its member or its lease, by a member's stop, rebalancing or a new version, or by failed
   // restarts. It stays down after a deliberate stop or its idle timeout, unless a failure coincides, and
@@ -177,6 +180,9 @@ struct Kind {
   // An actor may also stay down if it loses its lease while its member stays registered, and ends
   // more than about half a second after the removal of its name.
   bool revive = false;
+  // The time from the start of an isolated actor's process until OnStart has ended; 1 ms to 49 days.
+  // The process is then killed, and the start fails with kDeadlineExceeded. Other actors have no limit.
+  std::chrono::milliseconds start_timeout = internal::kDefaultStartTimeout;
 
   // kInvalidArgument names the field.
   absl::Status Check() const;

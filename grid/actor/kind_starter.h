@@ -81,7 +81,7 @@ struct StopRequest {
 };
 
 struct StopResult {
-  bool killed = false;  // it had not stopped within `limit`
+  bool killed = false;  // it had not stopped within `limit`; also see KindStarter::Stop
 };
 
 // Totals, except the fields marked as gauges.
@@ -117,8 +117,9 @@ class KindStarter {
   }
 
   // Completes once the actor has stopped and its name is released. Fails with kNotFound, rejected,
-  // if the member does not have the actor. A stop is not retried. Cancellation ends the wait, not
-  // the stop.
+  // if the member does not have the actor. Fails with kDataLoss if the actor has stopped without
+  // finishing its stop hook, unless the mode is kKill. A stop is not retried. Cancellation ends the
+  // wait, not the stop.
   template <typename Token = asio::use_awaitable_t<>,
             std::convertible_to<StopRequest> Request = StopRequest>
   auto Stop(Request&& request, Token&& token = Token()) {

@@ -29,6 +29,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/isolated/isolated_main.h"
 #include "grid/actor/internal/isolated/isolated_pipe.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
 #include "grid/actor/isolated_processes.h"
@@ -265,10 +266,10 @@ class PluginLoader final : public Registrar {
     KindTable all = kinds_;
     for (const auto& [path, kind] : own->kinds()) {
       Kind marked = kind;
-      marked.plugin = &file;
+      marked.plugin = std::make_shared<const internal::PluginFile>(file);
       status.Update(all.Add(std::move(marked)));
     }
-    if (const KindTable* const hosted = internal::HostedKindsOf(node_)) {
+    if (const auto hosted = internal::HostedKindsOf(node_)) {
       status.Update(internal::ExtendedKinds(*hosted, all).status());
     }
     for (const auto& [key, add] : own_handlers_) {
@@ -471,6 +472,7 @@ absl::StatusOr<std::vector<std::string>> CheckPlugins(const std::string& folder)
 std::optional<int> RunIsolatedPluginActor(int argc, char** argv,
                                           const IsolatedClientFunction& client) {
   if (argc < 5 || !IsolatedActorName(argc, argv).has_value()) return std::nullopt;
+  internal::PrepareIsolatedProcess();
   internal::PluginFile file{.path = argv[4], .descriptor = internal::kIsolatedPluginFd};
   // The path lets the plugin find libraries by $ORIGIN, but the file may have been replaced or removed.
   const std::string source =

@@ -111,7 +111,8 @@ bool RunsOnlyHere(const Node& node, const Name& actor) {
 
 asio::awaitable<absl::StatusOr<Converters>> FindConverters(const HttpCall& call, const Name& actor,
                                                            TimePoint deadline) {
-  const Kind* const kind = HostedKindsOf(*call.gateway.node())->Find(actor);
+  const std::shared_ptr<const KindTable> kinds = HostedKindsOf(*call.gateway.node());
+  const Kind* const kind = kinds->Find(actor);
   if (kind == nullptr) co_return co_await AwaitConverters(call, actor, deadline);
   for (const DeclaredMessage& message : kind->messages) {
     if (message.name() == call.request.message_type) {

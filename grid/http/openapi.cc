@@ -172,7 +172,7 @@ asio::awaitable<absl::Status> DescribeCalls(const HttpCall& call) {
     OpenApiWriter writer(call.gateway);
     writer.AddHandlers(call.core.context().handlers.ShareAll());
     const Node* const node = call.gateway.node();
-    if (const KindTable* const kinds = node != nullptr ? HostedKindsOf(*node) : nullptr) {
+    if (const auto kinds = node != nullptr ? HostedKindsOf(*node) : nullptr) {
       for (const auto& [path, kind] : kinds->kinds()) writer.AddKind(kind);
     }
     document = writer.Finish(call.core.context().options.local);

@@ -18,13 +18,14 @@ namespace grid {
 
 std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kinds,
                                     const IsolatedClientFunction& client) {
-  std::optional<Node> node;
-  const auto system = [&node](const NodeOptions& given, const std::string& local) -> ActorSystem& {
+  // Never destroy it, because threads that the actor has left may use it during the exit.
+  static auto& node = *new std::optional<Node>;
+  const auto system = [](const NodeOptions& given, const std::string& local) -> ActorSystem& {
     const auto connect = [&] {
       NodeOptions options = given;
       options.client = true;
       if (options.local.empty()) options.local = local;
-      // Stay within IsolatedProcessesOptions::start and stop. A client that is late keeps trying.
+      // Stay within the default times for a start and a stop. A client that is late keeps trying.
       options.start_timeout = std::min(options.start_timeout, std::chrono::milliseconds(5'000));
       options.drain_timeout = std::min(options.drain_timeout, std::chrono::milliseconds(2'000));
       return node.emplace(std::move(options)).Start();
@@ -34,7 +35,7 @@ std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kind
     if (node->HasDirectory()) return node->actors();
     throw std::runtime_error("the actor's process can't become a client: " + started.ToString());
   };
-  const auto stop = [&node] {
+  const auto stop = [] {
     const absl::Status stopped = node.has_value() ? node->Stop() : absl::OkStatus();
     if (!stopped.ok()) std::fprintf(stderr, "%s\n", stopped.ToString().c_str());
   };

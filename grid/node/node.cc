@@ -392,7 +392,7 @@ absl::Status Node::Prepare() {
     absl::Status served = internal::ServeCallTrace(*manager_);
     // Also while the node starts, because other members cache the answers.
     served.Update(internal::ServeOfferedHandlers(*manager_, [this] {
-      return inside_->parts != nullptr ? &inside_->parts->kinds().kinds() : nullptr;
+      return inside_->parts != nullptr ? inside_->parts->kinds().kinds() : nullptr;
     }));
     served.Update(internal::ServeConnections(*manager_));
     if (inside_->parts == nullptr) {
@@ -576,8 +576,8 @@ absl::Status Node::Ready() const {
 
 bool Node::HasDirectory() const { return inside_->started && inside_->HasParts(); }
 
-const KindTable* internal::HostedKindsOf(const Node& node) {
-  return node.HasDirectory() ? &node.inside_->parts->kinds().kinds() : nullptr;
+std::shared_ptr<const KindTable> internal::HostedKindsOf(const Node& node) {
+  return node.HasDirectory() ? node.inside_->parts->kinds().kinds() : nullptr;
 }
 
 internal::DirectoryReport internal::DirectoryReportOf(const Node& node) {

@@ -222,7 +222,7 @@ absl::Status NodeParts::MakeActors(Manager& manager, KindTable kinds) {
 
 absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramReporter> program) {
   const ManagerOptions& common = options_.manager;
-  Attributes attributes = kinds_->kinds().MemberAttributes();
+  Attributes attributes = kinds_->kinds()->MemberAttributes();
   if (!options_.zone.empty()) attributes[Member::kZone] = options_.zone;
   if (!options_.join.empty()) attributes[Member::kJoined] = "true";
   if (!options_.client)
@@ -270,7 +270,7 @@ absl::Status NodeParts::MakeMembers(Manager& manager, std::shared_ptr<ProgramRep
                                   if (const auto context = weak.lock())
                                     context->locations().SetMembers(view);
                                 });
-  if (Rebalances(kinds_->kinds())) StartRebalancer();
+  if (Rebalances(*kinds_->kinds())) StartRebalancer();
   absl::StatusOr<MembershipWatcher> views = members_->Watch();
   if (!views.ok()) return views.status();
   const auto joined = [this] { return directory().Stats().ready != 0; };
@@ -308,7 +308,7 @@ void NodeParts::StartRebalancer() {
 }
 
 void NodeParts::UpdateRevivers() {
-  for (const auto& [path, kind] : kinds_->kinds().kinds()) {
+  for (const auto& [path, kind] : kinds_->kinds()->kinds()) {
     if (!kind.revive) {
       revivers_.erase(path);
     } else if (!revivers_.contains(path)) {
@@ -328,7 +328,7 @@ void NodeParts::UpdateRevivers() {
 }
 
 Reviver* NodeParts::ReviverOf(const Name& actor) const {
-  const Kind* const kind = kinds_->kinds().Find(actor);
+  const auto kind = kinds_->Find(actor);
   const auto found = kind != nullptr ? revivers_.find(kind->path.text()) : revivers_.end();
   return found != revivers_.end() ? found->second.get() : nullptr;
 }
@@ -352,7 +352,7 @@ absl::Status NodeParts::ServeLostActors() {
 }
 
 std::weak_ptr<void> NodeParts::HandOverRevivals() const {
-  if (std::ranges::none_of(kinds_->kinds().kinds(),
+  if (std::ranges::none_of(kinds_->kinds()->kinds(),
                            [](const auto& kind) { return kind.second.revive; }))
     return {};
   const auto pending = std::make_shared<bool>();
@@ -365,7 +365,7 @@ std::weak_ptr<void> NodeParts::HandOverRevivals() const {
 
 void NodeParts::HoldMarkers() {
   auto former = std::exchange(markers_, {});
-  for (const auto& [path, kind] : kinds_->kinds().kinds()) {
+  for (const auto& [path, kind] : kinds_->kinds()->kinds()) {
     for (const Kind::Subscription& subscription : kind.subscriptions) {
       const Name name = *subscription.Marker();
       auto& [holder, held] = former[name];
@@ -389,16 +389,16 @@ void NodeParts::HoldMarkers() {
 }
 
 absl::Status NodeParts::AddKinds(const KindTable& added) {
-  const KindTable& before = kinds_->kinds();
+  const std::shared_ptr<const KindTable> before = kinds_->kinds();
   if (absl::Status status = kinds_->Add(added); !status.ok()) return status;
   AttributeChanges changes;
-  for (const auto& [key, value] : before.MemberAttributes()) changes[key] = std::nullopt;
-  for (const auto& [key, value] : kinds_->kinds().MemberAttributes()) changes[key] = value;
+  for (const auto& [key, value] : before->MemberAttributes()) changes[key] = std::nullopt;
+  for (const auto& [key, value] : kinds_->kinds()->MemberAttributes()) changes[key] = value;
   // After an error the change is still published, as soon as that is possible.
   members_->Change(std::move(changes), [](const absl::Status&) {});
   bool needs_rebalancer = Rebalances(added);
   for (const auto& [path, kind] : added.kinds()) {
-    const Kind* const old = before.Find(kind.path);
+    const Kind* const old = before->Find(kind.path);
     if (old == nullptr || old->version > kind.version) continue;
     needs_rebalancer = true;
     if (kind.activation.count() != nullptr && patrols_.contains(path)) {
@@ -609,7 +609,7 @@ absl::Status NodeParts::KeepRunning() {
     lists.seeds.insert(lists.seeds.end(), lists.contacts.begin(), lists.contacts.end());
     return lists.seeds;
   };
-  for (const auto& [path, kind] : kinds_->kinds().kinds()) {
+  for (const auto& [path, kind] : kinds_->kinds()->kinds()) {
     const Activation& activation = kind.activation;
     if (activation.count() == nullptr && !activation.each_member()) continue;
     if (patrols_.contains(path)) continue;

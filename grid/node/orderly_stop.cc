@@ -238,7 +238,7 @@ bool HasWorkInStop(const Member* member) {
 // A supervised actor waits for the running calls, because only another member could start it again.
 bool CanEndEarly(const Entry& actor, const NodeParts& parts, bool calls_run) {
   if (actor.attributes.contains(kSingleUseName)) return true;
-  const Kind* const kind = parts.kinds().kinds().Find(actor.name);
+  const auto kind = parts.kinds().Find(actor.name);
   if (kind == nullptr) return false;
   if (!kind->activation.on_call() && (calls_run || kind->activation.count() == nullptr))
     return false;
@@ -249,7 +249,7 @@ bool CanEndEarly(const Entry& actor, const NodeParts& parts, bool calls_run) {
 }
 
 bool StartsOnCall(const Entry& actor, const NodeParts& parts) {
-  const Kind* const kind = parts.kinds().kinds().Find(actor.name);
+  const auto kind = parts.kinds().Find(actor.name);
   return kind != nullptr && kind->activation.on_call();
 }
 
@@ -276,7 +276,7 @@ SubscriptionEnds& SubscriptionEndsOf(const NodeParts& parts) {
 }
 
 bool IsStartedBySupervisor(const RetiredSubscriber& subscriber, const NodeParts& parts) {
-  const Kind* const kind = parts.kinds().kinds().Find(subscriber.actor->target().name);
+  const auto kind = parts.kinds().Find(subscriber.actor->target().name);
   return kind != nullptr && kind->activation.count() != nullptr;
 }
 
@@ -310,7 +310,7 @@ bool SubscriberMoves::Advance() {
 
 bool SubscriberMoves::HasHost(const RetiredSubscriber& subscriber) const {
   const Name name = subscriber.actor->target().name;
-  const Kind* const kind = parts_.kinds().kinds().Find(name);
+  const auto kind = parts_.kinds().Find(name);
   if (kind == nullptr || !kind->activation.on_call()) return false;
   const std::shared_ptr<const MembershipView> view = parts_.members().View();
   PlacementQuery query{.name = name};

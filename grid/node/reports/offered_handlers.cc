@@ -49,7 +49,8 @@ OfferedHandlers OfferMessage(const KindTable* kinds, const SignatureQuery& query
 
 }  // namespace
 
-absl::Status ServeOfferedHandlers(Manager& manager, std::function<const KindTable*()> kinds) {
+absl::Status ServeOfferedHandlers(Manager& manager,
+                                  std::function<std::shared_ptr<const KindTable>()> kinds) {
   return kOfferedSignature.Register(
       manager,
       [&manager, kinds = std::move(kinds)](const SignatureQuery& query, RequestContext& context) {
@@ -58,7 +59,7 @@ absl::Status ServeOfferedHandlers(Manager& manager, std::function<const KindTabl
             of_handler ? absl::StrCat(query.handler, "/", query.subroute) : "";
         return Intercepted(
             context, CallAction::kStatus, target, [&]() -> absl::StatusOr<OfferedHandlers> {
-              if (!query.actor.empty()) return OfferMessage(kinds ? kinds() : nullptr, query);
+              if (!query.actor.empty()) return OfferMessage(kinds ? kinds().get() : nullptr, query);
               const HandlerTable& table = CoreAccess::Of(manager)->context().handlers;
               return of_handler ? OfferHandler(table, query) : OfferAll(table);
             });

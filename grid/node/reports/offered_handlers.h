@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -54,8 +55,8 @@ inline constexpr SingleHandler<SignatureQuery, OfferedHandlers> kOfferedSignatur
     reserved::kListHandlers};
 
 // `kinds` returns those of the node. It may be null, or return null.
-absl::Status ServeOfferedHandlers(Manager& manager,
-                                  std::function<const KindTable*()> kinds = nullptr);
+absl::Status ServeOfferedHandlers(
+    Manager& manager, std::function<std::shared_ptr<const KindTable>()> kinds = nullptr);
 
 Signature SignatureOf(const HandlerEntry& entry);
 // Nothing if the kind has not declared that type.

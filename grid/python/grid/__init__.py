@@ -1,5 +1,10 @@
 """grid for Python: calls, streams, actors and topics, through the C++ library. See grid/docs/python.md."""
 
+import sys
+
+if "t" in sys.abiflags:  # the native module would crash
+    raise ImportError("grid does not support a free-threaded build of Python; use one with the GIL")
+
 from . import _native
 from ._actors import Actor, on
 from ._client import AsyncClient, Client

@@ -33,7 +33,7 @@ class Process:
     def __init__(self) -> None:
         self.members: set[Endpoint] = set()  # they serve until they are closed, even if the program drops them
         self.calls: set[concurrent.futures.Future[Any]] = set()  # unfinished ones of the loop's executor
-        self.exiting = self._has_finalizer = False
+        self.exiting = self._has_finalizer = self.shows_log = False
         self._log_port: Handle = None
 
     def keep(self, member: "Endpoint") -> None:
@@ -50,16 +50,32 @@ class Process:
             threading.Thread(target=self._forward_log, args=[self._log_port], name="grid-log", daemon=True).start()
         return self._log_port
 
+    def show_log(self) -> None:
+        """Lets the nodes' levels decide, unless the program has set one for the logger."""
+        self.shows_log = True
+        if logger.level == logging.NOTSET:
+            logger.setLevel(logging.DEBUG)
+
     def _forward_log(self, port: Handle) -> None:
         # Python aborts if a daemon thread holds the lock of stderr at exit.
         with contextlib.suppress(FailedPrecondition):  # under gevent this is a greenlet, which a fork copies
             while (lines := take_events(port, 3600)) is not None and not self.exiting:
                 for level, text, dropped in lines:
-                    logger.log(level, "%s%s", text, f" ({dropped} earlier lines were dropped)" if dropped else "")
+                    if level == logging.DEBUG:  # a file or an operator has asked for it
+                        self.show_log()
+                    log(level, text + (f" ({dropped} earlier lines were dropped)" if dropped else ""))
 
 
 process = Process()
 fork_hooks.append(lambda: globals().update(process=Process()))
+
+
+def log(level: int, text: str) -> None:
+    # Python's last resort prints only warnings and errors.
+    if level < logging.WARNING and process.shows_log and logger.isEnabledFor(level) and not logger.hasHandlers():
+        logging.StreamHandler().handle(logging.makeLogRecord({"msg": text}))
+    else:
+        logger.log(level, "%s", text)
 
 
 def _await_executor() -> None:
@@ -139,6 +155,8 @@ class Backend:
 
     def __init__(self, options: dict[str, Any]) -> None:
         notice_fork()
+        if options.get("log_level") in ("debug", "info"):
+            process.show_log()
         self.node, self.name = _native.new_node(options, process.log_port())
         self.process, self.start_begun, self.started = process, False, False
         self.failure: Error | None = None  # of the start
@@ -170,7 +188,7 @@ class Endpoint:
         self._is_member = given.setdefault("client", not given.get("local")) is False
         self._options: dict[str, Any] = given if self._is_member else _CLIENT_DEFAULTS | given
         self._backend: Backend | None = Backend(self._options)  # None: closed
-        self._receivers: list[object] = []  # of a member's handlers and kinds
+        self._receivers: set[object] = set()  # of a member's handlers and kinds
 
     def _current(self) -> Backend:
         if self._backend is None:
@@ -217,7 +235,7 @@ class Endpoint:
             if self._is_member:
                 raise
         finally:
-            self._backend, self._receivers = None, []  # only now, because stop hooks may call other actors
+            self._backend, self._receivers = None, set()  # only now, because stop hooks may call other actors
             process.members.discard(self)
 
     def __enter__(self: Self) -> Self:

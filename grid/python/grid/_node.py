@@ -3,10 +3,12 @@
 import asyncio
 import contextlib
 import functools
+import logging
 import math
 import os
 import signal
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal, NamedTuple
@@ -14,10 +16,11 @@ from typing import Any, Literal, NamedTuple
 import msgpack  # type: ignore
 
 from . import _isolated, _native
-from ._actors import Actor, Function, HostedKind
-from ._endpoint import Backend, Endpoint, logger, plain, when_connected
+from ._actors import Actor, Function
+from ._endpoint import Backend, Endpoint, log, plain, when_connected
 from ._errors import Error, FailedPrecondition, InvalidArgument, NotFound
 from ._handlers import ServedHandler
+from ._kinds import HostedKind
 from ._operations import Handle, Operation, Until, awaited, block, blocking, wait
 from ._plugins import Additions, Plugins
 from ._recipients import Recipients
@@ -83,10 +86,10 @@ class Node(Endpoint):
         folder = _native.plugins_folder(native)
         self._reloads = bool(folder or options.get("config"))
         if folder:
-            self._receivers.append(plugins := Plugins(self, folder))
+            self._receivers.add(plugins := Plugins(self, folder))
             _native.serve_reloads(workers().address_of(plugins), native)
             for line in plugins.load():
-                logger.info("%s", line)
+                log(logging.INFO, line)
 
     @property
     def name(self) -> str:
@@ -114,12 +117,15 @@ class Node(Endpoint):
         return str((yield from unless_deadlocked(step, self.name, name)))
 
     @blocking
-    def stop_actor(self, name: str) -> Operation[None]:
-        """Stops an actor after the messages in its mailbox. Raises NotFound if it does not run."""
+    def stop_actor(self, name: str, *, limit: float = 30) -> Operation[None]:
+        """Stops an actor after the messages in its mailbox, or kills it after `limit` seconds; with 0 never.
+
+        Raises NotFound if it does not run, and DataLoss if it has ended without finishing on_stop.
+        """
         node = (yield from self._start()).node
         if (member := dict((yield _native.names, node, name)).get(name)) is None:
             raise NotFound(f"the actor {name} does not run", "not-sent")
-        yield from unless_deadlocked((_native.stop_actor, node, name, member), self.name, name)
+        yield from unless_deadlocked((_native.stop_actor, node, name, member, limit), self.name, name)
 
     @blocking
     def names(self, path: str = "") -> Operation[dict[str, str]]:
@@ -141,16 +147,20 @@ class Node(Endpoint):
         """
         return Stream(functools.partial(self._subscribe, topic, definitions, lossy))
 
-    def handle(self, handler: Handler[Any, Any]) -> Callable[[Function], Function]:
-        """Decorates a function of the request. A generator serves a stream; with `input` it also gets a Stream."""
+    def handle(self, handler: Handler[Any, Any], *,
+               max_concurrent: int | None = None) -> Callable[[Function], Function]:
+        """Decorates a function of the request. A generator serves a stream; with `input` it also gets a Stream.
+
+        Calls and streams beyond `max_concurrent` wait. The default is 256, or 10,000 for `async def`.
+        """
         if not isinstance(handler, Handler):
             raise TypeError(f"handler: expected a grid.Handler, not {type(handler).__name__}")
 
         def register(function: Function) -> Function:
-            if self._additions is not None:
-                self._additions.handlers.append((handler, function))
-            else:
-                self._receivers.append(ServedHandler(self, self._member("handle").node, handler, function))
+            def serve() -> None:
+                self._receivers.add(ServedHandler(self, self._member("handle").node, handler, function, max_concurrent))
+
+            serve() if self._additions is None else self._additions.handlers.append((handler, serve))
             return function
 
         return register
@@ -158,21 +168,26 @@ class Node(Endpoint):
     def host(self, path: str, make: Callable[[], Actor], *,
              activation: Literal["on-call", "explicit"] | int = "on-call", idle: float | None = None,
              revive: bool = False, mailbox: int | None = None, placement: str | None = None,
-             threads: int | None = None) -> None:
+             threads: int | None = None, start_timeout: float | None = None,
+             stop_timeout: float | None = None) -> None:
         """Hosts the actors below `path`, before the start. An int as `activation` keeps that many running.
 
         An actor stops after `idle` seconds without a message; with 0 never. With `revive`, it returns by itself after
         its member has failed. `mailbox` is the number of messages that may wait, and `placement` the text of a
-        Placement. The first `threads` actors, by default 256, have a thread each.
+        Placement. The first `threads` actors, by default 256, have a thread each. An isolated actor must start within
+        `start_timeout` seconds, and an async on_stop is cancelled after `stop_timeout`; both are 10 by default.
         """
         backend, plugin = self._member("host"), self._additions
         if backend.start_begun and plugin is None:
             raise FailedPrecondition("host must be called before the node starts", "not-sent")
-        kind = HostedKind(self, path, make, activation, idle, revive, mailbox, placement, threads)
+        version = None if plugin is None else plugin.version
+        kind = HostedKind(self, path, make, version, activation, idle, revive, mailbox, placement, threads,
+                          start_timeout, stop_timeout)
         if kind.isolated:
             options = {name: text for name, text in _native.client_options(backend.node) if text}
             options["insecure"] = "insecure" in options
-            _native.isolate(kind.native, sys.executable, _isolated.script(path, make, plugin and plugin.code, options))
+            script = _isolated.script(path, make, None if version is None else version.code, options, stop_timeout)
+            _native.isolate(kind.native, sys.executable, script)
         if plugin is not None:
             return plugin.kinds.append(kind)
         self._own_kinds.add(path)
@@ -200,7 +215,18 @@ class Node(Endpoint):
                 handler = former.pop(number)
                 signal.signal(number, signal.SIG_DFL if handler is None else handler)
 
-        os.register_at_fork(after_in_child=restore)  # so that terminate() still ends a pool's worker
+        forking = threading.local()
+
+        def block_signals() -> None:
+            forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, list(former))
+
+        def unblock_signals() -> None:
+            if (mask := vars(forking).pop("mask", None)) is not None:
+                signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+        # Restore the handlers in a child before a signal can reach it, so that terminate() ends a pool's worker.
+        os.register_at_fork(after_in_child=restore)
+        os.register_at_fork(before=block_signals, after_in_parent=unblock_signals, after_in_child=unblock_signals)
         try:
             with contextlib.suppress(KeyboardInterrupt):
                 block(self._start())
@@ -238,7 +264,7 @@ class Node(Endpoint):
 
     def _host(self, kinds: list[HostedKind], version: int) -> None:
         backend = self._current()
-        self._receivers += kinds
+        self._receivers.update(kinds)
         _native.host(backend.node, [kind.native for kind in kinds], version, backend.start_begun)
 
     def _subscribe(self, topic: str, definitions: tuple[Handler[Any, Any], ...], lossy: bool) -> Operation[Opened]:

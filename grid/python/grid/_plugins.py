@@ -1,89 +1,36 @@
 """The folder of code of the option `plugins`: FOLDER/REALM/*.py."""
 
-import importlib
-import importlib.abc
-import importlib.machinery
-import importlib.util
 import inspect
 import os
 import pathlib
 import stat
-import sys
-import types
-import uuid
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-from ._actors import HostedKind
+from ._code import Code, Realm, Version, collect_garbage
 from ._endpoint import logger
 from ._errors import InvalidArgument
+from ._kinds import HostedKind
 from ._values import Handler
 from ._workers import Context, Job, workers
-
-if TYPE_CHECKING:
-    from ._node import Node
-
-
-class Realm(importlib.abc.MetaPathFinder, importlib.abc.Loader):
-    """A package with one version of a realm's helpers. They are imported from memory, so later edits have no effect."""
-
-    def __init__(self, folder: pathlib.Path, helpers: dict[pathlib.Path, bytes]) -> None:
-        self.folder, self.helpers = folder, helpers
-        self.package = f"grid_plugins_{folder.name.replace('.', '_')}_{uuid.uuid4().hex[:8]}"
-
-    def find_spec(self, name: str, path: object, target: object = None) -> importlib.machinery.ModuleSpec | None:
-        package, *parts = name.split(".")
-        if package != self.package:
-            return None
-        base = self.folder.joinpath(*parts)
-        if not parts or any(file.is_relative_to(base) for file in self.helpers):
-            return self.spec(name, base / "__init__.py")
-        return self.spec(name, file) if (file := base.with_suffix(".py")) in self.helpers else None
-
-    def spec(self, name: str, file: pathlib.Path) -> importlib.machinery.ModuleSpec:
-        spec = importlib.machinery.ModuleSpec(name, self, origin=str(file), is_package=file.name == "__init__.py")
-        spec.has_location = True
-        return spec
-
-    def exec_module(self, module: types.ModuleType, source: bytes | None = None) -> None:
-        file = pathlib.Path(str(module.__file__))
-        source = self.helpers.get(file, b"") if source is None else source
-        exec(compile(source, file, "exec", dont_inherit=True), vars(module))
-
-
-class Code(NamedTuple):
-    """One version of a file. It is pickled for the processes of isolated actors."""
-
-    realm: Realm
-    file: pathlib.Path
-    source: bytes
-
-    def run(self) -> types.ModuleType:
-        if self.realm not in sys.meta_path:
-            sys.meta_path.insert(0, self.realm)
-        importlib.import_module(self.realm.package)
-        name = f"{self.realm.package}.{self.file.stem.replace('.', '_')}_plugin"
-        module = sys.modules[name] = importlib.util.module_from_spec(self.realm.spec(name, self.file))
-        self.realm.exec_module(module, self.source)
-        return module
 
 
 class Additions(NamedTuple):
     """The calls of one `register`. They take effect once it has returned."""
 
-    code: Code
+    version: Version
     kinds: list[HostedKind]
-    handlers: list[tuple[Handler[Any, Any], Callable[..., Any]]]
+    handlers: list[tuple[Handler[Any, Any], Callable[[], object]]]  # each function registers its handler
 
 
 class Plugins:
-    """Loads the folder, and receives the jobs of reloads. The library runs one reload at a time."""
+    """Loads the folder into a Node, and receives the jobs of reloads. The library runs one reload at a time."""
 
-    def __init__(self, node: "Node", folder: str) -> None:
+    def __init__(self, node: Any, folder: str) -> None:
         self._node, self._folder = node, pathlib.Path(folder)
         self._realms: dict[pathlib.Path, Realm] = {}
         self._loaded: dict[pathlib.Path, Additions] = {}
-        self._handlers: set[tuple[pathlib.Path, int]] = set()
+        self._handlers: dict[tuple[pathlib.Path, int], Version] = {}
         self._version = -1
 
     def on_reload(self, context: Context) -> None:
@@ -94,13 +41,19 @@ class Plugins:
 
     def load(self) -> list[str]:
         """Runs the new and changed files, and returns what has changed. An error names all files that have failed."""
+        try:
+            return self._load()
+        finally:
+            collect_garbage()
+
+    def _load(self) -> list[str]:
         self._version += 1
         lines: list[str] = []
         errors: list[str] = []
         files = self._read(errors)
         fresh = {}
         for file, code in files.items():
-            if file not in self._loaded or self._loaded[file].code != code:
+            if file not in self._loaded or self._loaded[file].version.code != code:
                 _try(file, errors, lambda: fresh.update({file: self._register(code)}))
         # Add nothing until all have run, because a kind may have moved to an earlier file.
         current = {file: added for file, added in (self._loaded | fresh).items() if file in files}
@@ -112,9 +65,10 @@ class Plugins:
         return lines if files else [f"there is no {self._folder}/REALM/*.py"]
 
     def _register(self, code: Code) -> Additions:
-        if not callable(register := getattr(code.run(), "register", None)):
+        version = Version(code)
+        if not callable(register := getattr(version.run(), "register", None)):
             raise TypeError("it has no function register(node, realm); the name of a helper must begin with _")
-        added = self._node._additions = Additions(code, [], [])
+        added = self._node._additions = Additions(version, [], [])
         try:
             if inspect.iscoroutine(result := register(self._node, code.realm.folder.name)):
                 result.close()
@@ -124,18 +78,18 @@ class Plugins:
         return added
 
     def _add(self, added: Additions, current: dict[pathlib.Path, Additions]) -> Iterator[str]:
-        node, file = self._node, added.code.file
+        node, file = self._node, added.version.code.file
         for kind in added.kinds:
-            owners = [other.code.file for other in current.values() for one in other.kinds if one.path == kind.path]
+            owners = [owner for owner, other in current.items() for one in other.kinds if one.path == kind.path]
             if len(owners) > 1 or kind.path in node._own_kinds:
                 others = ", ".join(map(str, owners)) + " and the program" * (kind.path in node._own_kinds)
                 raise InvalidArgument(f"the kind {kind.path} is hosted more than once, by {others}")
-        for handler, function in added.handlers:
+        for handler, serve in added.handlers:
             if (file, handler.id) in self._handlers:
                 yield f"{handler} keeps its former code until a restart"
             else:
-                node.handle(handler)(function)
-                self._handlers.add((file, handler.id))
+                serve()
+                self._handlers[file, handler.id] = added.version
         node._host(added.kinds, self._version)
         self._loaded[file] = added
         yield f"loaded the plugin {file}"

@@ -1,15 +1,17 @@
 """Definitions of handlers, and the conversion between values and bytes."""
 
+import enum
 import functools
+import re
 import typing
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 from typing import Annotated, Any, Generic, NamedTuple, TypeVar
 
 import msgpack  # type: ignore
 
 from . import _native
 from ._errors import InvalidArgument
-from ._types import Mismatch, compile_check
+from ._types import Mismatch, compile_check, hashable
 
 Request = TypeVar("Request")
 Response = TypeVar("Response")
@@ -42,7 +44,9 @@ class Form:
         self._check = compile_check(kind) if self.shape and kind not in (None, type(None)) else None
 
     def encode(self, value: Any) -> Any:
-        return (self._pack(value.value), value.data) if type(value) is Attached else self._pack(value)
+        if type(value) is Attached:
+            return self._pack(value.value), _native.new_attachment(_sendable(value.data))
+        return self._pack(value)
 
     def encode_for_actor(self, value: Any) -> Any:
         if type(value) is Attached:
@@ -58,9 +62,11 @@ class Form:
                 value = self._protobuf.FromString(payload)
             else:
                 value = self._unpack(payload, _native.scan(payload, self._limited)) if payload else None
-                if (check := self._check) is not None and (check.parts or type(value) not in check.classes):
+                if (check := self._check) is not None and (
+                        check.parts or check.convert or type(value) not in check.classes):
                     try:
                         check.verify(value)
+                        value = check.converted(value)
                     except RecursionError:  # too deep to be checked
                         pass
         except Mismatch as error:
@@ -74,7 +80,7 @@ class Form:
 
     def _pack(self, value: Any) -> Any:
         if self._raw and (value is None or isinstance(value, (bytes, bytearray, memoryview))):
-            return value
+            return _sendable(value)
         if (not isinstance(value, dict) and hasattr(value, "SerializeToString")  # some dicts have every attribute
                 and isinstance(value, self._protobuf or object)):
             return value.SerializeToString()
@@ -83,7 +89,7 @@ class Form:
         try:
             packer = _idle_packers.pop()
         except IndexError:
-            packer = msgpack.Packer(datetime=True, unicode_errors="surrogateescape")
+            packer = msgpack.Packer(default=_packable, datetime=True, unicode_errors="surrogateescape")
         try:
             packed = packer.pack(value)
         except (OverflowError, RecursionError, BufferError) as error:
@@ -98,14 +104,39 @@ unpack = functools.partial(msgpack.unpackb, timestamp=3, strict_map_key=False, u
 
 
 def dict_of(pairs: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
-    return {_hashable(key): value for key, value in pairs}
+    return {hashable(key): value for key, value in pairs}
 
 
-def _hashable(key: Any) -> Any:
-    """An array becomes a tuple, and a map a tuple of pairs."""
-    if type(key) is dict:
-        key = list(key.items())
-    return tuple(map(_hashable, key)) if type(key) in (list, tuple) else key
+def _sendable(data: Any) -> Any:
+    """Refuses a buffer whose bytes are not its values."""
+    if data is None or isinstance(data, (bytes, bytearray)):
+        return data
+    # Ask numpy's arrays for their type, because those of times have no format.
+    if (has_objects := getattr(getattr(data, "dtype", None), "hasobject", None)) is None:
+        try:
+            has_objects = "O" in re.sub(":[^:]*:", "", memoryview(data).format)  # without the names of fields
+        except (TypeError, ValueError, BufferError):  # the native module decides
+            has_objects = False
+    if has_objects:
+        raise TypeError("an array of Python objects holds only their addresses; convert it with astype or tolist")
+    if not getattr(getattr(data, "flags", None), "c_contiguous", True):
+        raise TypeError("the array is not contiguous in C order; pass numpy.ascontiguousarray(array)")
+    return data
+
+
+def _packable(value: Any) -> Any:
+    """Converts a value that msgpack does not know. msgpack raises its own error for one that is returned as it is."""
+    if isinstance(value, enum.Enum):
+        return value.value
+    if isinstance(value, Set):
+        return list(value)
+    if not hasattr(type(value), "__array__"):
+        return value
+    if getattr(value, "shape", None) != ():
+        raise TypeError(f"can't encode this {type(value).__name__}; send it as the data of grid.Attached, "
+                        "or convert it with tolist")
+    # The item of a time is an int too, without its unit.
+    return value.item() if getattr(getattr(value, "dtype", None), "kind", "") in ("b", "i", "u", "f") else value
 
 
 class Signature(NamedTuple):

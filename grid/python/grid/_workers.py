@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
 from . import _endpoint, _native
+from ._code import collect_garbage, running_version
 from ._endpoint import logger
 from ._errors import CLASSES, Cancelled, Error, FailedPrecondition, Internal, ResourceExhausted, Unknown
 from ._operations import EXPIRED, Handle, Operation, Until, fork_hooks, take_events, wait, waiting
@@ -203,9 +204,10 @@ class _Call(concurrent.futures.Future[Any]):
 
     def __init__(self, function: Callable[[], Any]) -> None:
         super().__init__()
-        self._function = function
+        self._function, self._version = function, running_version.get()
 
     def run(self) -> None:
+        running_version.set(self._version)
         if self.set_running_or_notify_cancel():
             try:
                 self.set_result(self._function())
@@ -221,7 +223,7 @@ class Pool:
 
     def __init__(self, limit: int = _MAX_THREADS) -> None:
         self._jobs: queue.SimpleQueue[Job | _Call] = queue.SimpleQueue()
-        self._limit = limit
+        self._limit, self._reserved = limit, 0
         self._lock = threading.Lock()
         self._threads: set[int | None] = set()
         self._idle = 0  # negative while jobs are queued
@@ -232,13 +234,21 @@ class Pool:
     def has_backlog(self) -> bool:
         return self._idle < 0
 
+    def reserve(self, threads: int) -> None:
+        """Lets so many further threads run."""
+        self._reserved += threads
+
+    @property
+    def _max_running(self) -> int:
+        return _MAX_RUNNING + self._reserved
+
     def submit(self, job: Job | _Call) -> None:
         with self._lock:
             self._jobs.put(job)
             if self._idle >= 0:
                 self._progress = time.monotonic()
             self._idle -= 1
-            self._grow(min(-self._idle, min(_MAX_RUNNING, self._limit) - len(self._threads)))
+            self._grow(min(-self._idle, min(self._max_running, self._limit) - len(self._threads)))
 
     def check(self) -> None:
         """Replaces the threads that wait for the library, because they may wait for a queued job."""
@@ -247,7 +257,7 @@ class Pool:
         with self._lock:
             self._checked, running = now, len(self._threads - waiting)
             before = len(self._threads)
-            self._grow(min(-self._idle, _MAX_RUNNING - running, _MAX_THREADS - before))
+            self._grow(min(-self._idle, self._max_running - running, _MAX_THREADS - before))
             if running or len(self._threads) > before or now < self._progress + 2 * _DEADLOCK_SECONDS:
                 return
             with contextlib.suppress(queue.Empty):
@@ -269,7 +279,7 @@ class Pool:
             self._jobs.get().run()
             with self._lock:
                 self._progress = time.monotonic()
-                if self._idle >= _SPARE_THREADS and len(self._threads) > _MAX_RUNNING:
+                if self._idle >= _SPARE_THREADS and len(self._threads) > self._max_running:
                     return self._threads.remove(threading.get_ident())
                 self._idle += 1
 
@@ -315,6 +325,9 @@ class Workers:
         self._receivers[number := next(self._numbers)] = receiver
         return self._port, number
 
+    def reserve_threads(self, count: int) -> None:
+        self._pool.reserve(count)
+
     def submit(self, job: Job, is_async: bool = False) -> None:
         job.run() if is_async else self._pool.submit(job)  # an async function only makes a coroutine
 
@@ -322,6 +335,7 @@ class Workers:
         while True:
             # A call, so that no event outlives its delivery.
             self._deliver(take_events(self._port, _CHECK_SECONDS if self._pool.has_backlog else 3600))
+            collect_garbage()
             if self._pool.has_backlog:
                 self._pool.check()
 
@@ -329,7 +343,7 @@ class Workers:
         for number, method, *arguments in events:
             if (receiver := self._receivers.get(number)) is None:
                 continue  # its node is closed, and the dropped job responds with an error
-            if method != "on_end":
+            if method not in ("on_end", "on_release"):
                 arguments[:4] = [Context(*arguments[:4])]
             try:
                 getattr(receiver, method)(*arguments)

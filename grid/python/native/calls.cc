@@ -43,6 +43,11 @@ std::pair<std::string, int64_t> NextAttempt(const AttemptsHandle& of, bool missi
   return of->Next(missing);
 }
 
+// Copies the data once, for all attempts of a call.
+std::shared_ptr<Attachment> NewAttachment(const Borrowed& data) {
+  return std::make_shared<Attachment>(Buffer::CopyOf(data.view()));
+}
+
 template <typename To, bool kIsQuery = false>
 CancelHandle Request(ReplyTo reply, const To& to, int id, const Body& request, Deadline deadline,
                      const Metadata& metadata) {
@@ -55,7 +60,7 @@ CancelHandle Request(ReplyTo reply, const To& to, int id, const Body& request, D
       to->first->StartRequest(HandlerId{id}, payload, options, ReplyHandler(std::move(reply)));
     }
   };
-  request.attachment.len > 0 ? send(request.Copy()) : send(request.payload.view());
+  request.attachment != nullptr ? send(request.Copy()) : send(request.payload.view());
   return control.cancellation;
 }
 
@@ -71,12 +76,12 @@ void OpenStream(ReplyTo reply, const To& to, int id, const Borrowed& request, bo
 }
 
 bool TryWriteMessage(const StreamHandle& to, const Body& value) {
-  return value.attachment.len == 0 && to->TryWrite(value.payload.view());
+  return value.attachment == nullptr && to->TryWrite(value.payload.view());
 }
 
 void WriteMessage(ReplyTo reply, const StreamHandle& to, const Body& value) {
-  value.attachment.len > 0 ? to->Write(value.Copy(), std::move(reply))
-                           : to->Write(value.payload.view(), std::move(reply));
+  value.attachment != nullptr ? to->Write(value.Copy(), std::move(reply))
+                              : to->Write(value.payload.view(), std::move(reply));
 }
 
 void AwaitMessages(ReplyTo reply, const StreamHandle& from) { from->Await(std::move(reply)); }
@@ -97,6 +102,7 @@ bool ExportOpen(const char* name) {
     Export<NewServers>("new_servers", "node"),
     Export<NewAttempts>("new_attempts", "servers", "subroute", "stream"),
     Export<NextAttempt>("next_attempt", "attempts", "missing"),
+    Export<NewAttachment>("new_attachment", "Attached.data"),
     ExportRequest<Request<DestinationHandle>>("request"),
     ExportRequest<Request<AttemptsHandle>>("attempt_request"),
     ExportRequest<Request<AttemptsHandle, true>>("attempt_query"),

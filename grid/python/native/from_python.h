@@ -8,6 +8,7 @@
 #include <optional>
 #include <tuple>
 
+#include "serialization/attachment.h"
 #include "serialization/metadata.h"
 
 namespace grid::python {
@@ -33,15 +34,16 @@ struct Borrowed : Py_buffer {
   ~Borrowed() { PyBuffer_Release(this); }
   BytesView view() const { return {static_cast<const uint8_t*>(buf), static_cast<size_t>(len)}; }
 };
-// A payload, or a pair of it and its attachment.
+// A payload, or a pair of it and the handle of its attachment.
 struct Body {
   Buffer Copy() const {
     Buffer copy = Buffer::CopyOf(payload.view());
-    if (attachment.len > 0) copy.Attach(Buffer::CopyOf(attachment.view()));
+    if (attachment != nullptr) copy.Attach(*attachment);
     return copy;
   }
 
-  Borrowed payload, attachment;
+  Borrowed payload;
+  std::shared_ptr<Attachment> attachment;
 };
 
 inline void Read(PyObject* object, Label, PyObject*& out) { out = object; }
@@ -99,17 +101,18 @@ inline void Read(PyObject* object, Label label, Borrowed& out) {
   const bool read = object == Py_None || PyObject_GetBuffer(object, &out, PyBUF_SIMPLE) == 0;
   Expect(read, object, label, "contiguous bytes, without an attachment");
 }
-inline void Read(PyObject* object, Label label, Body& out) {
-  if (!PyTuple_Check(object) || PyTuple_Size(object) != 2) return Read(object, label, out.payload);
-  Read(PyTuple_GetItem(object, 0), label, out.payload);
-  Read(PyTuple_GetItem(object, 1), "Attached.data", out.attachment);
-}
 template <typename T>
 void Read(PyObject* object, Label, std::shared_ptr<T>& out) {
   const auto* handle = static_cast<Handle*>(PyCapsule_GetPointer(object, typeid(T).name()));
   if (handle == nullptr) throw PythonError();
   if (handle->forks != fork_count) Check(absl::FailedPreconditionError("a fork has ended it"));
   out = std::static_pointer_cast<T>(handle->value);
+}
+inline void Read(PyObject* object, Label label, Body& out) {
+  if (!PyTuple_Check(object) || PyTuple_Size(object) != 2) return Read(object, label, out.payload);
+  Read(PyTuple_GetItem(object, 0), label, out.payload);
+  Read(PyTuple_GetItem(object, 1), label, out.attachment);
+  if (out.attachment->empty()) out.attachment = nullptr;
 }
 template <typename T>
 void Read(PyObject* object, Label label, std::optional<T>& out) {

@@ -104,8 +104,12 @@ void StartActor(ReplyTo reply, const NodeHandle& node, const std::string& name,
 }
 
 void StopActor(ReplyTo reply, const NodeHandle& node, const std::string& name,
-               const std::string& member) {
-  const StopRequest request{.name = Checked(Name::Parse(name)), .member = member};
+               const std::string& member, Period limit) {
+  StopRequest request{.name = Checked(Name::Parse(name)), .member = member};
+  request.timeout = limit.count() == 0
+                        ? kMaxTime
+                        : std::min<Period>(request.timeout - request.limit + limit, kMaxTime);
+  request.limit = limit;
   node->WithDirectory().starter().Stop(request, [reply](const auto& end) { reply(end.status()); });
 }
 
@@ -125,7 +129,7 @@ void ListNames(ReplyTo reply, const NodeHandle& node, const std::string& path) {
     Export<Publish>("publish", "reply", "node", "topic", "message", "value", "epoch"),
     Export<FindKind>("find_kind", "node", "name"),
     Export<StartActor>("start_actor", "reply", "node", "name", "parameters", "placement"),
-    Export<StopActor>("stop_actor", "reply", "node", "name", "member"),
+    Export<StopActor>("stop_actor", "reply", "node", "name", "member", "limit"),
     Export<ListNames>("names", "reply", "node", "path")};
 
 }  // namespace

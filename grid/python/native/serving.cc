@@ -10,10 +10,12 @@
 #include <boost/asio/append.hpp>
 #include <boost/asio/associated_cancellation_slot.hpp>
 #include <boost/asio/post.hpp>
+#include <boost/asio/this_coro.hpp>
 #include <future>
 #include <thread>
 
 #include "absl/strings/str_split.h"
+#include "grid/actor/internal/isolated/isolated_main.h"
 #include "grid/actor/internal/topic_filter.h"
 #include "grid/actor/isolated_processes.h"
 #include "grid/python/native/saved_state.h"
@@ -111,16 +113,15 @@ void ServeHandler(ReplyTo address, const NodeHandle& node, int number, const std
 // Each handler is a coroutine that awaits a job, so mailboxes, order and leases work as for any actor.
 class PythonActor final : public Actor {
  public:
-  PythonActor(Receiver kind, std::weak_ptr<StateStore> store, const StartArguments& start)
+  PythonActor(std::shared_ptr<const Receiver> kind, std::weak_ptr<StateStore> store,
+              const StartArguments& start)
       : kind_(std::move(kind)),
         store_(std::move(store)),
         start_(start.name.text(), {start.parameters.begin(), start.parameters.end()}) {
     OnOther(CoroutineBehaviour(std::bind_front(&PythonActor::Handle, this)));
-    BeforeStop([this](ActorContext& context) {
-      return RunHook(context, "on_stop", static_cast<int64_t>(context.epoch()));
-    });
+    BeforeStop(std::bind_front(&PythonActor::RunStopHook, this));
   }
-  ~PythonActor() override { kind_.address(std::string_view("on_end"), number_); }
+  ~PythonActor() override { kind_->address(std::string_view("on_end"), number_); }
 
   asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
     const auto state = std::make_shared<SavedState>(store_, context.name(), context.epoch());
@@ -130,7 +131,8 @@ class PythonActor final : public Actor {
   }
 
  private:
-  // Only a kill interrupts the job, and still waits for it: the actor keeps its name while Python runs.
+  // A kill or the stop hook's timeout interrupts the job, and still waits for it: the actor keeps its
+  // name while Python runs.
   template <typename Argument>
   asio::awaitable<Outcome> AwaitJob(ActorContext& context, const char* method, Argument& argument,
                                     Deadline deadline = Deadline::max()) {
@@ -143,8 +145,8 @@ class PythonActor final : public Actor {
       job->respond = [resume = std::move(handler)](Outcome end) mutable {
         asio::post(asio::append(std::move(resume), std::move(end)));
       };
-      kind_.Submit(method, std::move(job), context, context.sender().process, deadline, number_,
-                   std::move(argument));
+      kind_->Submit(method, std::move(job), context, context.sender().process, deadline, number_,
+                    std::move(argument));
     };
     using Token = const asio::use_awaitable_t<>;
     return asio::async_initiate<Token, void(Outcome)>(begin, asio::use_awaitable);
@@ -167,6 +169,12 @@ class PythonActor final : public Actor {
     co_return co_await Obey(context, outcome);
   }
 
+  // Returns the job's own result, because a plain method runs to its end despite a cancellation.
+  asio::awaitable<absl::Status> RunStopHook(ActorContext& context) {
+    co_await asio::this_coro::throw_if_cancelled(false);
+    co_return co_await RunHook(context, "on_stop", static_cast<int64_t>(context.epoch()));
+  }
+
   asio::awaitable<void> Handle(Letter& letter, ActorContext& context) {
     std::pair message(std::pair<std::string, std::string>(letter.type(), context.sender().topic()),
                       Buffer::CopyOf(letter.body()));
@@ -181,7 +189,7 @@ class PythonActor final : public Actor {
 
   static inline std::atomic<int64_t> made_{0};
   const int64_t number_ = ++made_;  // a name may have an old and a new actor at once
-  const Receiver kind_;
+  const std::shared_ptr<const Receiver> kind_;
   const std::weak_ptr<StateStore> store_;
   const std::pair<std::string, TextPairs> start_;
 };
@@ -193,15 +201,23 @@ absl::Status RefuseIsolation(const StartArguments& start) {
   return absl::FailedPreconditionError("a Python actor can be isolated only if its kind is");
 }
 
-// Also returns whether its actors are isolated.
+// Also returns whether its actors are isolated. The receiver gets on_release once the kind was destroyed,
+// and its last actor in this process has ended.
 std::pair<KindHandle, int64_t> NewKind(ReplyTo address, const NodeHandle& node,
                                        const std::string& path, bool on_call,
                                        std::optional<int> count, std::optional<Period> idle,
                                        bool revive, std::optional<int> mailbox,
-                                       const std::optional<std::string>& placement) {
+                                       const std::optional<std::string>& placement,
+                                       std::optional<Period> start_timeout,
+                                       std::optional<Period> stop_timeout) {
   Kind kind{.path = Checked(Path::Parse(path)), .revive = revive};
+  const std::shared_ptr<const Receiver> receiver(new Receiver{std::move(address), node},
+                                                 [](const Receiver* unused) {
+                                                   unused->address(std::string_view("on_release"));
+                                                   delete unused;
+                                                 });
   // The node ends its store before its kinds, so hold that weakly.
-  kind.factory = [receiver = Receiver{std::move(address), node},
+  kind.factory = [receiver,
                   store = std::weak_ptr(node->services().store())](const StartArguments& start) {
     return std::unique_ptr<Actor>(std::make_unique<PythonActor>(receiver, store, start));
   };
@@ -211,6 +227,8 @@ std::pair<KindHandle, int64_t> NewKind(ReplyTo address, const NodeHandle& node,
   if (idle.has_value()) kind.options.idle = *idle;
   if (mailbox.has_value()) kind.options.mailbox.capacity = static_cast<size_t>(*mailbox);
   if (placement.has_value()) kind.placement = Checked(Placement::Parse(*placement));
+  kind.start_timeout = start_timeout.value_or(kind.start_timeout);
+  kind.options.stop_timeout = stop_timeout.value_or(kind.options.stop_timeout);
   const bool isolated = kind.placement.isolated();
   if (!isolated) kind.admit = RefuseIsolation;
   Check(kind.Check());
@@ -218,18 +236,18 @@ std::pair<KindHandle, int64_t> NewKind(ReplyTo address, const NodeHandle& node,
   return {std::make_shared<Kind>(std::move(kind)), isolated};
 }
 
-// A running node hosts all of the list `kinds`, or none.
+// A running node hosts all of the list `kinds`, or none. It takes them out of their handles.
 void HostKinds(const NodeHandle& node, PyObject* kinds, int version, bool running) {
   for (Py_ssize_t i = 0; i < PyList_Size(kinds); ++i) {
     KindHandle kind;
     Read(PyList_GetItem(kinds, i), "kind", kind);
     kind->version = static_cast<uint64_t>(version);
-    node->Host(*kind);
+    node->Host(std::move(*kind));
   }
   if (running) Check(node->HostAddedKinds());
 }
 
-// Makes each process of the kind run `script`. Its file stays open, as that of any plugin does.
+// Makes each process of the kind run `script`. Its file is closed after the kind and its last actor.
 void Isolate(const KindHandle& kind, const std::string& interpreter, const Borrowed& script) {
   constexpr int kAboveThoseOfTheProcess = 10;
   const int made = memfd_create("grid-kind", MFD_CLOEXEC);
@@ -238,19 +256,23 @@ void Isolate(const KindHandle& kind, const std::string& interpreter, const Borro
   if (file < 0) PyErr_SetFromErrno(PyExc_OSError);
   close(made);
   if (file < 0) throw PythonError();
-  kind->plugin = new internal::PluginFile{.path = interpreter, .descriptor = file};
+  kind->plugin.reset(new internal::PluginFile{.path = interpreter, .descriptor = file},
+                     [](const internal::PluginFile* unused) {
+                       close(unused->descriptor);
+                       delete unused;
+                     });
 }
 
-// In the process of an isolated actor. The library ends that process.
+// In the process of an isolated actor. Takes the kind, and destroys it after an orderly stop.
 void RunIsolated(const KindHandle& kind, const std::vector<std::string>& arguments) {
   KindTable kinds;
-  Check(kinds.Add(*kind));
-  std::thread([kinds, words = arguments]() mutable {
+  Check(kinds.Add(std::move(*kind)));
+  std::thread([kinds = std::move(kinds), words = arguments]() mutable {
     std::vector<char*> argv(words.size());
     std::transform(words.begin(), words.end(), argv.begin(),
                    [](auto& word) { return word.data(); });
-    _exit(
-        RunIsolatedActor(static_cast<int>(argv.size()), argv.data(), kinds).value_or(EXIT_FAILURE));
+    if (RunIsolatedActor(static_cast<int>(argv.size()), argv.data(), kinds) != EXIT_SUCCESS)
+      _exit(EXIT_FAILURE);
   }).detach();
 }
 
@@ -312,12 +334,13 @@ void AwaitCancellation(ReplyTo reply, const JobHandle& job) {
 }
 
 [[maybe_unused]] const bool kServingExports[] = {
-    Export<ServeHandler>("serve", "to", "node", "id", "name", "limit", "streams", "request",
-                         "input", "response"),
+    Export<ServeHandler>("serve", "to", "node", "id", "name", "max_concurrent", "streams",
+                         "request", "input", "response"),
     Export<NewKind>("new_kind", "to", "node", "path", "activation", "activation", "idle", "revive",
-                    "mailbox", "placement"),
+                    "mailbox", "placement", "start_timeout", "stop_timeout"),
     Export<HostKinds>("host", "node", "kinds", "version", "running"),
     Export<Isolate>("isolate", "kind", "sys.executable", "script"),
+    Export<internal::PrepareIsolatedProcess>("prepare_isolated"),
     Export<RunIsolated>("run_isolated", "kind", "arguments"),
     Export<ServeReloads>("serve_reloads", "to", "node"),
     Export<Order>("order", "job", "timer", "seconds", "topic"),

@@ -3,6 +3,8 @@
 #ifndef GRID_TESTS_LIVE_ACTORS_ISOLATED_KINDS_H_
 #define GRID_TESTS_LIVE_ACTORS_ISOLATED_KINDS_H_
 
+#include <signal.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <chrono>
@@ -33,6 +35,11 @@ inline constexpr MessageType<std::string, std::string> kCrash{"crash"};
 inline constexpr MessageType<std::string, std::string> kExit{"exit"};
 inline constexpr MessageType<std::string, std::string> kHang{"hang"};
 inline constexpr MessageType<std::string, int64_t> kRunShell{"run-shell"};
+// Forks a child that waits, and responds with its id. With a signal's number it sends that at once, and
+// responds with the child's status.
+inline constexpr MessageType<std::string, int64_t> kForkChild{"fork-child"};
+// Registers an exit handler, which prints the text, or hangs without one.
+inline constexpr MessageType<std::string, std::string> kAtExit{"at-exit"};
 // To whoever is below the path that is sent.
 inline constexpr MessageType<std::string, std::string> kCallOn{"call-on"};
 inline constexpr MessageType<std::string> kSendOn{"send-on"};
@@ -53,6 +60,23 @@ class Worker final : public Actor {
     if (!Parameter("_hook").empty()) BeforeStop([this](ActorContext&) { return Save(); });
     On(kRunShell, [](const std::string& command, ActorContext&) -> absl::StatusOr<int64_t> {
       return std::system(command.c_str());
+    });
+    On(kForkChild, [](const std::string& signal, ActorContext&) -> absl::StatusOr<int64_t> {
+      const pid_t child = fork();
+      if (child == 0) {
+        alarm(30);
+        Hang();
+      }
+      if (signal.empty()) return child;
+      int status = 0;
+      kill(child, std::stoi(signal));
+      waitpid(child, &status, 0);
+      return status;
+    });
+    On(kAtExit, [](const std::string& text, ActorContext&) -> Text {
+      static const std::string kept = text;
+      std::atexit([] { kept.empty() ? Hang() : void(std::fprintf(stderr, "%s\n", kept.c_str())); });
+      return text;
     });
     On(kEcho, [](const std::string& text, ActorContext&) -> Text { return text; });
     On(kRepeat, [](const std::string& text, ActorContext&) -> Text {
@@ -132,6 +156,7 @@ class Worker final : public Actor {
 
  private:
   asio::awaitable<absl::Status> Save() {
+    if (Parameter("_hook") == "hang") Hang();
     if (Parameter("_hook") == "fail") co_return absl::UnavailableError("no store");
     std::fprintf(stderr, "saved with a lease that %s\n", lease_.valid() ? "holds" : "is lost");
     co_return absl::OkStatus();
@@ -163,6 +188,10 @@ inline KindTable IsolatedKinds() {
                                          .placement = Placement::Spread().Isolated()});
   if (!status.ok()) std::abort();
   Kind fenced = kinds.kinds().begin()->second;
+  Kind hasty = fenced;
+  hasty.path = *Path::Parse("test/hasty");
+  hasty.options.stop_timeout = std::chrono::milliseconds(50);
+  if (!kinds.Add(std::move(hasty)).ok()) std::abort();
   fenced.path = *Path::Parse("test/fenced");
   fenced.options.fenced_stop_hook = true;
   if (!kinds.Add(std::move(fenced)).ok()) std::abort();

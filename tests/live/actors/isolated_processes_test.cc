@@ -180,14 +180,64 @@ TEST_F(IsolatedProcessesTest, StopSignalsAreLeftToTheHostButEndProgramsOfTheActo
   Make();
   const auto cell = Start("1", {}, {{"_hook", "save"}});
   const int64_t pid = *world_->Ask(*cell, kPid);
-  for (const int number : {SIGINT, SIGTERM}) {
+  for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
     kill(static_cast<pid_t>(pid), number);
     EXPECT_EQ(world_->Ask(*cell, kPid).value_or(0), pid);
     EXPECT_EQ(world_->Ask(*cell, kRunShell, absl::StrCat("kill -", number, " $$")).value_or(0),
               number);
+    EXPECT_EQ(world_->Ask(*cell, kForkChild, absl::StrCat(number)).value_or(0), number);
   }
   Stop(*cell);
   EXPECT_TRUE(Logged("saved with a lease that holds"));
+}
+
+TEST_F(IsolatedProcessesTest, AForkedChildHidesNeitherACrashNorAStop) {
+  Make();
+  for (const bool crashes : {true, false}) {
+    const auto cell = Start("1", {.on_exception = OnException::kStop});
+    const auto child = static_cast<pid_t>(*world_->Ask(*cell, kForkChild));
+    auto stopped = world_->Stopped(*cell);
+    crashes ? void(world_->Send(*cell, kExit)) : cell->Stop(StopMode::kAfterCurrent);
+    EXPECT_EQ(stopped.wait_for(seconds(20)), std::future_status::ready);
+    EXPECT_EQ(kill(child, SIGKILL), 0) << "the child outlives its actor";
+    EXPECT_EQ(stopped.get().ok(), !crashes);
+  }
+}
+
+TEST_F(IsolatedProcessesTest, ExitHandlersRunAfterAnOrderlyStopButNotAfterALostLease) {
+  for (const bool orderly : {true, false}) {
+    Make();
+    const auto cell = Start("1", {.fenced_stop_hook = !orderly}, {{"_hook", "save"}});
+    ASSERT_TRUE(world_->Ask(*cell, kAtExit, "the exit handler ran").ok());
+    auto stopped = world_->Stopped(*cell);
+    asio::post(world_->io(), [this, cell, orderly] {
+      if (orderly) return cell->Stop(StopMode::kAfterCurrent);
+      world_->lease().Lose(absl::AbortedError("the test takes it"));
+      cell->LoseLease(cell->lease().why());
+    });
+    EXPECT_EQ(stopped.get().ok(), orderly);
+    EXPECT_TRUE(Logged(orderly ? "the exit handler ran" : "saved with a lease that is lost"));
+    EXPECT_EQ(world_->log().Text().contains("the exit handler ran"), orderly);
+  }
+}
+
+TEST_F(IsolatedProcessesTest, AHangingExitHandlerIsKilledWithoutFailingTheStop) {
+  Make({.stop = milliseconds(300)});
+  const auto cell = Start("1", {}, {{"_hook", "save"}});
+  ASSERT_TRUE(world_->Ask(*cell, kAtExit).ok());
+  Stop(*cell);
+  EXPECT_TRUE(Logged("did not exit within 300 ms"));
+}
+
+TEST_F(IsolatedProcessesTest, AHookThatIsKilledFailsTheStopWithItsLimit) {
+  Make({.stop = milliseconds(1)});
+  const Name name = *Name::Parse("test/hasty/1");
+  const auto cell = world_->Start(name, {{"_hook", "hang"}}).cell;
+  auto stopped = world_->Stopped(*cell);
+  cell->Stop(StopMode::kAfterCurrent);
+  const absl::Status why = stopped.get();
+  EXPECT_EQ(why.code(), absl::StatusCode::kDataLoss);
+  EXPECT_TRUE(why.ToString().contains("stop_timeout is 50 ms")) << why;
 }
 
 TEST_F(IsolatedProcessesTest, ActorWithAHookRestartsAfterACrashAndReportsItsHooksError) {
@@ -220,8 +270,9 @@ TEST_F(IsolatedProcessesTest, OnlyAFencedHookRunsAfterALostLease) {
 }
 
 TEST_F(IsolatedProcessesTest, AStartTakesNoLongerThanItMay) {
-  Make({.start = milliseconds(4000)});
-  auto started = world_->Start("1", {{"_start", "hang"}});
+  Make();
+  auto started = world_->Start("1", {{"_start", "hang"}}, {}, milliseconds(200));
+  EXPECT_NE(started.status.message().find("200 ms, the start_timeout"), absl::string_view::npos);
   EXPECT_EQ(started.status.code(), absl::StatusCode::kDeadlineExceeded) << started.status;
   EXPECT_EQ(world_->Stats().start_timeouts, 1u);
   started = world_->Start("2", {{"_start", "fail"}});

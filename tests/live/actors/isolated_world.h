@@ -42,12 +42,17 @@ class IsolatedWorld {
     std::shared_ptr<internal::ActorCell> cell;
     absl::Status status;
   };
-  Started Start(const std::string& key, StartParameters parameters = {},
-                ActorOptions options = {}) {
+  Started Start(const std::string& key, StartParameters parameters = {}, ActorOptions options = {},
+                std::chrono::milliseconds start_timeout = Kind().start_timeout) {
     const Name name =
         *Name::Parse((options.fenced_stop_hook ? "test/fenced/" : "test/worker/") + key);
+    return Start(name, std::move(parameters), std::move(options), start_timeout);
+  }
+  Started Start(const Name& name, StartParameters parameters, ActorOptions options = {},
+                std::chrono::milliseconds start_timeout = Kind().start_timeout) {
     StartArguments arguments{.name = name, .parameters = std::move(parameters)};
     arguments.caller.host = "http://starter";
+    arguments.start_timeout = start_timeout;
     auto cell = std::make_shared<internal::ActorCell>(runtime_, name, options,
                                                       processes_->isolate()(arguments));
     std::promise<absl::Status> started;

@@ -90,7 +90,7 @@ struct SharedIoMember {
         *names.directory,
         internal::DirectoryMemberOptions{.io = &io,
                                          .member = manager->local(),
-                                         .attributes = {{Member::kKinds, kinds->kinds().Paths()}},
+                                         .attributes = {{Member::kKinds, kinds->kinds()->Paths()}},
                                          .log = log});
     starter = internal::StarterAccess::Make(*names.directory, *members, *manager,
                                             {.io = &io, .host = kinds.get()});

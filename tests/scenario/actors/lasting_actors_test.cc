@@ -356,7 +356,64 @@ TEST_F(LastingActorsTest, GreaterVersionReplacesOnlyTheKindsOwnActorsAtItsRate) 
   for (int key = 0; key < 6; ++key) EXPECT_EQ(Increase(key, 1), 2);
   simulation_->RunFor(seconds(5));
   EXPECT_EQ(simulation_->actors(0).Residents().size(), 7u);
-  EXPECT_EQ(simulation_->parts(0).kinds().kinds().Find(kind_.path)->version, 2u);
+  EXPECT_EQ(simulation_->parts(0).kinds().kinds()->Find(kind_.path)->version, 2u);
+}
+
+TEST_F(LastingActorsTest, ReplacedKindIsDestroyedAfterItsLastActor) {
+  StartCluster(1);
+  auto model = std::make_shared<int>();
+  const std::weak_ptr<int> former = model;
+  kind_.version = 1;
+  kind_.factory = [make = Factory(), model = std::move(model)](const StartArguments& start) {
+    return make(start);
+  };
+  ASSERT_EQ(simulation_->parts(0).AddKinds(Kinds()), absl::OkStatus());
+  Increase(0, 1);
+  kind_.version = 2;
+  kind_.factory = Factory();
+  ASSERT_EQ(simulation_->parts(0).AddKinds(Kinds()), absl::OkStatus());
+  EXPECT_FALSE(former.expired());
+  simulation_->RunFor(seconds(5));
+  EXPECT_TRUE(former.expired());
+}
+
+TEST_F(LastingActorsTest, ReplacedSubscriberStartsAgainAndOtherActorsStayStopped) {
+  StartCluster(1);
+  Increase(0, 1);
+  Publisher publisher(
+      simulation_->actors(kClient).To(Selector::Under(*Path::Parse("t/sum")), Routing::All()));
+  testing::Probe<absl::Status> published;
+  publisher.Send(kIncrease, 2, published.Handler());
+  ASSERT_EQ(Await(published), absl::OkStatus());
+  Increase(1, 1);
+  kind_.version = 1;
+  ASSERT_EQ(simulation_->parts(0).AddKinds(Kinds()), absl::OkStatus());
+  simulation_->RunFor(seconds(5));
+  EXPECT_EQ(stopped_.size(), 2u);
+  ASSERT_EQ(simulation_->actors(0).Residents().size(), 1u);
+  EXPECT_EQ(simulation_->actors(0).Residents()[0].name.text(), "t/sum/0");
+}
+
+TEST_F(LastingActorsTest, StopFailsIfItsHookIsCutShort) {
+  StartCluster(1);
+  const auto stop = [this](StopMode mode, milliseconds limit) {
+    Increase(0, 1);
+    testing::Probe<absl::StatusOr<StopResult>> probe;
+    simulation_->parts(kClient).starter().Stop({.name = *Name::Parse("t/sum/0"),
+                                                .member = simulation_->parts(0).members().self(),
+                                                .mode = mode,
+                                                .limit = limit},
+                                               probe.Handler());
+    return Await(probe).status().ToString();
+  };
+  EXPECT_EQ(stop(StopMode::kAfterQueue, seconds(30)), "OK");
+  save_time_ = seconds(11);
+  EXPECT_THAT(stop(StopMode::kAfterQueue, seconds(30)),
+              ::testing::ContainsRegex("^DATA_LOSS.*t/sum/0.*stop_timeout is 10000 ms"));
+  EXPECT_THAT(stop(StopMode::kAfterQueue, seconds(3)),
+              ::testing::ContainsRegex("^DATA_LOSS.*t/sum/0.*limit of the stop is 3000 ms"));
+  EXPECT_EQ(stop(StopMode::kKill, seconds(30)), "OK");
+  EXPECT_EQ(saved_["t/sum/0"], 1);
 }
 
 TEST_F(LastingActorsTest, NewVersionChangesTheCountButNotTheSupervisor) {

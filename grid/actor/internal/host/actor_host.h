@@ -73,12 +73,19 @@ class ActorHost {
 
   // Completes with OK once the actor has stopped and its name is given back. May be called several
   // times for one actor, and a later mode may be harder than the earlier one. `epoch`: of the
-  // registration; 0: whichever there is. kNotFound when it is not here.
+  // registration; 0: whichever there is. kNotFound when it is not here. kDataLoss when it has stopped
+  // without finishing its stop hook, unless `mode` is kKill.
   virtual void StopActor(const Name& name, uint64_t epoch, StopMode mode,
                          Completion<absl::Status> completion) = 0;
-  // The same for a stop that the library begins (ResidentBox::Retire).
+  // The same for a stop that the library begins (ResidentBox::Retire), whatever becomes of the hook.
   virtual void RetireActor(const Name& name, uint64_t epoch, Completion<absl::Status> completion) {
     StopActor(name, epoch, StopMode::kAfterQueue, std::move(completion));
+  }
+  // As RetireActor. Completes with whether the actor has ended as a subscriber with an exclusive name.
+  virtual void ReplaceActor(const Name& name, uint64_t epoch, Completion<bool> completion) {
+    RetireActor(name, epoch,
+                Completion<absl::Status>(
+                    [done = std::move(completion)](const absl::Status&) mutable { done(false); }));
   }
 };
 

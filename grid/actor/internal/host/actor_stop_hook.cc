@@ -136,16 +136,17 @@ void ActorCell::SkipStopHook() {
 void ActorCell::OnStopHookEnd(const absl::Status& status) {
   if (status.ok()) return Finish();
   Count(runtime_->counters[&ActorStats::stop_hooks_failed]);
+  const std::string text =
+      absl::StrCat(name().text(), ": the stop hook failed: ", status.ToString());
+  stop_hook_error_ = absl::DataLossError(text);
   if (stopping() == Stopping::kKill) {
     // With a limit, because a lost lease kills all actors at once.
     answers_->Log(LogLevel::kError, "the stop hook failed", status.ToString());
   } else {
-    const std::string text =
-        absl::StrCat(name().text(), ": the stop hook failed: ", status.ToString());
     // Without a limit, because this line may be the only record of a lost state.
     runtime_->log->Log(LogLevel::kError, "actor " + text);
     std::lock_guard lock(mutex_);
-    why_.Update(absl::DataLossError(text));
+    why_.Update(stop_hook_error_);
   }
   Finish();
 }

@@ -119,6 +119,10 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   }
   // Whether a publisher has sent to it, because of its own name.
   bool is_subscriber() const { return is_subscriber_.load(std::memory_order_relaxed); }
+  bool stopped() {
+    std::lock_guard lock(mutex_);
+    return stopped_;
+  }
   // The lease is lost. An exclusive holder is killed, with kAborted.
   void LoseLease(const absl::Status& why);
   // Calls `callback` once when it has stopped, and nothing of it runs any more; inside this call

@@ -77,8 +77,7 @@ class IsolatedActor final : public Actor {
  public:
   IsolatedActor(const std::shared_ptr<ProcessRunner>& runner, StartArguments arguments)
       : arguments_(std::move(arguments)),
-        process_(
-            std::make_shared<IsolatedProcess>(runner, arguments_.name.text(), arguments_.plugin)) {
+        process_(std::make_shared<IsolatedProcess>(runner, arguments_)) {
     OnOther(CoroutineBehaviour(
         [this](Letter& letter, ActorContext& context) { return HandOn(letter, context); }));
   }

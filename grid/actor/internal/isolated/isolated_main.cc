@@ -13,6 +13,7 @@
 #include <exception>
 #include <functional>
 #include <future>
+#include <list>
 #include <map>
 #include <memory>
 #include <stdexcept>
@@ -21,6 +22,7 @@
 #include <thread>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
@@ -29,6 +31,7 @@
 #include "grid/actor/internal/isolated/isolated_pipe.h"
 #include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/actor/isolated_processes.h"
+#include "grid/base/uninherited_signals.h"
 #include "grid/loop/io_strand.h"
 #include "handlers/internal/resources.h"
 #include "handlers/internal/user_code.h"
@@ -123,9 +126,12 @@ class IsolatedMain {
                  [] { _exit(EXIT_FAILURE); });
     std::thread actors = NamedThread("grid-actor", [this] { actors_.run(); });
     io_.run();
-    // What the actor has left behind may run still; it ends with the process, not before.
+    // Leave the thread running, because the actor may have left work on it.
+    actors.detach();
     std::fflush(nullptr);
-    _exit(EXIT_SUCCESS);
+    // Skip the exit handlers without a lease, because they could overwrite the next holder's data.
+    if (lease_ != nullptr && !lease_->Valid()) _exit(EXIT_SUCCESS);
+    return EXIT_SUCCESS;
   }
 
  private:
@@ -297,8 +303,8 @@ class IsolatedMain {
   }
 
   const KindTable& kinds_;
-  const IsolatedClientFunction& client_;
-  const IsolatedNode& node_;
+  const IsolatedClientFunction client_;
+  const IsolatedNode node_;
   asio::io_context io_{1};
   asio::io_context actors_{1};
   const asio::executor_work_guard<asio::io_context::executor_type> work_{actors_.get_executor()};
@@ -321,6 +327,24 @@ std::string IsolatedClientName(const Name& actor, uint64_t epoch) {
   return absl::StrCat(text.substr(text.size() - std::min(text.size(), kMaxActorText)), "@", epoch);
 }
 
+void PrepareIsolatedProcess() {
+  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  [[maybe_unused]] static const auto& socket = *new Uninherited(kIsolatedFd);
+  // A terminal or a service manager signals all processes, and the host then acts for this one.
+  // Unlike SIG_IGN, an empty handler is not inherited by the programs that the actor starts.
+  struct sigaction nothing = {}, hangup = {};
+  nothing.sa_handler = [](int) {};
+  nothing.sa_flags = SA_RESTART;
+  std::vector<int> numbers = {SIGINT, SIGTERM};
+  // Keep a handler of SIGHUP, with which the program may reopen its logs.
+  sigaction(SIGHUP, nullptr, &hangup);
+  if (hangup.sa_handler == SIG_DFL) numbers.push_back(SIGHUP);
+  static auto& signals = *new std::list<UninheritedSignals>;
+  signals.emplace_back(numbers, [&] {
+    for (const int number : numbers) sigaction(number, &nothing, nullptr);
+  });
+}
+
 }  // namespace internal
 
 std::optional<Name> IsolatedActorName(int argc, char** argv) {
@@ -333,20 +357,15 @@ std::optional<int> internal::RunIsolatedWith(int argc, char** argv, const KindTa
                                              const IsolatedClientFunction& client,
                                              const IsolatedNode& node) {
   if (argc < 3 || std::string_view(argv[1]) != internal::kIsolatedFlag) return std::nullopt;
-  // The kernel ends us with the host, also when it is killed; and if it has gone before this line,
-  // it is not our parent any more.
-  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  PrepareIsolatedProcess();
+  // A host that has gone before that call is no longer our parent.
   const std::string_view parent = argv[2];
   pid_t expected = 0;
   std::from_chars(parent.data(), parent.data() + parent.size(), expected);
   if (getppid() != expected) return EXIT_FAILURE;
-  // A terminal or a service manager signals all processes, and the host then stops this one in order.
-  // Unlike SIG_IGN, an empty handler is not inherited by the programs that the actor starts.
-  struct sigaction nothing = {};
-  nothing.sa_handler = [](int) {};
-  nothing.sa_flags = SA_RESTART;
-  for (const int number : {SIGINT, SIGTERM}) sigaction(number, &nothing, nullptr);
-  return IsolatedMain(kinds, client, node).Run();
+  // Never destroy it: the host takes the end of the socket for the end of the process.
+  static auto& process = *new IsolatedMain(kinds, client, node);
+  return process.Run();
 }
 
 }  // namespace grid

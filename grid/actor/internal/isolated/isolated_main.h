@@ -24,6 +24,11 @@ struct IsolatedNode {
   std::function<void()> stop;  // blocks
 };
 
+// Binds the process to its host: it ends with the calling thread's parent, leaves signals to the host, and
+// passes neither these handlers nor the host's socket on to children. RunIsolatedActor calls it. Call it
+// earlier too if the program's code runs before that, because such code may fork or take long.
+void PrepareIsolatedProcess();
+
 // RunIsolatedActor.
 std::optional<int> RunIsolatedWith(int argc, char** argv, const KindTable& kinds,
                                    const IsolatedClientFunction& client, const IsolatedNode& node);

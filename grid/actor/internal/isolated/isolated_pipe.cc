@@ -80,7 +80,10 @@ std::shared_ptr<const KeptCallMeta> MetaOf(const IsolatedFrame& frame) {
 }
 
 IsolatedPipe::IsolatedPipe(asio::io_context& io, int fd, size_t max_frame_bytes)
-    : io_(io), socket_(io, asio::local::stream_protocol(), fd), max_frame_bytes_(max_frame_bytes) {}
+    : io_(io),
+      socket_(io, asio::local::stream_protocol(), fd),
+      uninherited_(std::in_place, fd),
+      max_frame_bytes_(max_frame_bytes) {}
 
 void IsolatedPipe::Start(FrameFunction on_frame, EndFunction on_end) {
   on_frame_ = std::move(on_frame);
@@ -168,6 +171,7 @@ void IsolatedPipe::End() {
 void IsolatedPipe::Close() {
   if (std::exchange(closed_, true)) return;
   boost::system::error_code ignored;
+  uninherited_.reset();
   socket_.close(ignored);
   on_end_ = nullptr;
 }

@@ -16,6 +16,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,7 @@
 #include "grid/actor/internal/supervise/start_protocol.h"
 #include "grid/actor/letter.h"
 #include "grid/base/clock.h"
+#include "grid/base/uninherited.h"
 #include "handlers/call_meta.h"
 #include "serialization/buffer.h"
 #include "serialization/messagepack.h"
@@ -124,6 +126,7 @@ class IsolatedPipe final : public std::enable_shared_from_this<IsolatedPipe> {
 
   asio::io_context& io_;
   asio::local::stream_protocol::socket socket_;
+  std::optional<Uninherited> uninherited_;  // until Close
   size_t max_frame_bytes_;
   FrameFunction on_frame_;
   EndFunction on_end_;  // null once it was called, or closed

@@ -102,11 +102,12 @@ void ProcessRunner::Close() {
 
 // --- IsolatedProcess ---
 
-IsolatedProcess::IsolatedProcess(std::shared_ptr<ProcessRunner> runner, std::string name,
-                                 const PluginFile* plugin)
+IsolatedProcess::IsolatedProcess(std::shared_ptr<ProcessRunner> runner,
+                                 const StartArguments& arguments)
     : runner_(std::move(runner)),
-      name_(std::move(name)),
-      plugin_(plugin),
+      name_(arguments.name.text()),
+      plugin_(arguments.plugin),
+      start_timeout_(arguments.start_timeout),
       limit_timer_(io(), runner_->clock(), [this] { OnLimit(); }),
       lease_timer_(io(), runner_->clock(), [this] { TellLease(); }),
       reap_timer_(io(), runner_->clock(), [this] { Reap(/*wait=*/false); }) {}
@@ -134,7 +135,7 @@ void IsolatedProcess::Start(IsolatedFrame start, LeaseToken lease, StopFunction 
       },
       [self = shared_from_this()] { self->OnPipeEnd(/*wait=*/false); });
   ReadErrors();
-  limit_timer_.Set(runner_->clock().Now() + runner_->options().start);
+  limit_timer_.Set(runner_->clock().Now() + start_timeout_);
   lease_told_ = lease_.until();
   start.time = ToWire(lease_told_);
   start.of_node = !runner_->options().node_settings.empty();
@@ -244,14 +245,22 @@ void IsolatedProcess::FinishStart(absl::Status status) {
 void IsolatedProcess::OnLimit() {
   if (start_) {
     ++runner_->counters()[&IsolatedProcessesStats::start_timeouts];
-    failed_ = absl::DeadlineExceededError(absl::StrCat("the process of ", name_,
-                                                       " has not started its actor within ",
-                                                       runner_->options().start.count(), " ms"));
+    failed_ = absl::DeadlineExceededError(
+        absl::StrCat("the process of ", name_, " has not started its actor within ",
+                     start_timeout_.count(), " ms, the start_timeout of its kind"));
   } else {
     ++runner_->counters()[&IsolatedProcessesStats::killed];
-    runner_->Log(LogLevel::kWarning, absl::StrCat("actor ", name_, ", process ", pid_,
-                                                  ": did not stop in time and is being killed; "
-                                                  "allow a longer stop timeout if it needs one"));
+    const std::string why =
+        actor_stopped_ ? absl::StrCat("did not exit within ", runner_->options().stop.count(),
+                                      " ms of its actor's stop, and is being killed")
+                       : "did not stop in time and is being killed; "
+                         "allow a longer stop timeout if it needs one";
+    runner_->Log(LogLevel::kWarning, absl::StrCat("actor ", name_, ", process ", pid_, ": ", why));
+    if (!actor_stopped_) {
+      hook_error_ = absl::DeadlineExceededError(
+          absl::StrCat("its process was killed: the limit ActorOptions::stop_timeout is ",
+                       duration_cast<milliseconds>(hook_time_).count(), " ms"));
+    }
   }
   Kill();
 }
@@ -300,7 +309,8 @@ void IsolatedProcess::Cancel(uint64_t id) {
 
 void IsolatedProcess::Stop() {
   if (stopping_.exchange(true) || pid_ == 0) return;
-  limit_timer_.Set(runner_->clock().Now() + runner_->options().stop + hook_time_);
+  const Duration hook_time = actor_stopped_ ? Duration(0) : hook_time_;
+  limit_timer_.Set(runner_->clock().Now() + runner_->options().stop + hook_time);
   TellLease();
   if (pipe_ != nullptr) (void)pipe_->Send({.what = IsolatedFrame::kStop});
 }
@@ -335,9 +345,10 @@ void IsolatedProcess::OnFrame(IsolatedFrame frame, Buffer payload) {
     case IsolatedFrame::kStopped: {
       const absl::Status why = OutcomeOf(std::move(payload)).status();
       hook_error_ = frame.hook_failed ? why : absl::OkStatus();
+      actor_stopped_ = true;
       // Whatever ends it there ends it here: it was restarted as often as it may be.
-      if (!stopping_) stop_(StopMode::kAfterCurrent, why);
-      return;
+      if (!stopping_) return stop_(StopMode::kAfterCurrent, why);
+      return limit_timer_.Set(runner_->clock().Now() + runner_->options().stop);
     }
     case IsolatedFrame::kOwnClient:
       has_own_client_ = true;

@@ -44,11 +44,8 @@ struct IsolatedProcessesOptions {
   boost::asio::io_context* io = nullptr;
   // The program to run, which needs the hook and the same kinds.
   std::string program = "/proc/self/exe";
-  // Time from the start of the process until its actor has started. After that the process is
-  // killed, and the start fails with kDeadlineExceeded.
-  std::chrono::milliseconds start{10'000};
-  // Time for OnStop and the end of the actor's system, before the process is killed.
-  // An actor with a stop hook gets its ActorOptions::stop_timeout in addition.
+  // Time for OnStop and the end of the actor's system, before the process is killed. An actor with a
+  // stop hook gets its ActorOptions::stop_timeout in addition. The process's exit then gets this again.
   std::chrono::milliseconds stop{5'000};
 
   size_t max_processes = 100;                  // beyond it starts fail, kResourceExhausted
@@ -102,8 +99,7 @@ class IsolatedProcesses {
 
 class IsolatedProcess final : public std::enable_shared_from_this<IsolatedProcess> {
  public:
-  IsolatedProcess(std::shared_ptr<ProcessRunner> runner, std::string name,
-                  const PluginFile* plugin);
+  IsolatedProcess(std::shared_ptr<ProcessRunner> runner, const StartArguments& arguments);
 
   asio::io_context& io() { return runner_->io(); }
 
@@ -155,7 +151,8 @@ class IsolatedProcess final : public std::enable_shared_from_this<IsolatedProces
 
   const std::shared_ptr<ProcessRunner> runner_;
   const std::string name_;
-  const PluginFile* const plugin_;  // null: the program itself has the kind
+  const std::shared_ptr<const PluginFile> plugin_;  // null: the program itself has the kind
+  const std::chrono::milliseconds start_timeout_;
   std::mutex mutex_;  // for pid_ and kill: the id of a reaped process may be another's by now
   pid_t pid_ = 0;     // 0: none, or reaped
   std::shared_ptr<IsolatedPipe> pipe_;
@@ -172,7 +169,8 @@ class IsolatedProcess final : public std::enable_shared_from_this<IsolatedProces
   absl::Status hook_error_ = absl::DataLossError("its process ended before its stop hook did");
   LeaseToken lease_;
   TimePoint lease_told_{};
-  LoopTimer limit_timer_;  // of the start, and later of the stop
+  bool actor_stopped_ = false;
+  LoopTimer limit_timer_;  // of the start, later of the stop, and then of the exit
   LoopTimer lease_timer_, reap_timer_;
   int reaps_ = 0;
   std::atomic<bool> stopping_{false};  // told to end

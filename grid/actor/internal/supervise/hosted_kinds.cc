@@ -97,12 +97,12 @@ absl::StatusOr<KindTable> ExtendedKinds(KindTable hosted, const KindTable& added
   return hosted;
 }
 
-const Kind* KindHosts::OwnKind(const Name& name) const {
-  return own_ != nullptr ? own_->kinds().Find(name) : nullptr;
+std::shared_ptr<const Kind> KindHosts::OwnKind(const Name& name) const {
+  return own_ != nullptr ? own_->Find(name) : nullptr;
 }
 
 Placement KindHosts::PlacementFor(const Name& name) const {
-  if (const Kind* const kind = OwnKind(name)) return kind->placement;
+  if (const auto kind = OwnKind(name)) return kind->placement;
   const std::shared_ptr<const MembershipView> view = members_.View();
   return PlacementOf(*view, KindPathOf(*view, name));
 }
@@ -120,7 +120,7 @@ bool KindHosts::KnowsMembers() const {
 }
 
 bool KindHosts::IsStartedByCalls(const Name& name) const {
-  if (const Kind* const kind = OwnKind(name)) return kind->activation.on_call();
+  if (const auto kind = OwnKind(name)) return kind->activation.on_call();
   // The kind's last host may have left so recently that it can be expected back.
   if (HostsLeft(name).has_value()) return true;
   const std::shared_ptr<const MembershipView> view = members_.View();
@@ -128,7 +128,7 @@ bool KindHosts::IsStartedByCalls(const Name& name) const {
 }
 
 bool KindHosts::IsKeptRunning(const Name& name) const {
-  const Kind* const kind = OwnKind(name);
+  const auto kind = OwnKind(name);
   const std::shared_ptr<const MembershipView> view = members_.View();
   const Path path = kind != nullptr ? kind->path : KindPathOf(*view, name);
   if (name.text().size() <= path.text().size()) return false;
@@ -180,7 +180,7 @@ std::optional<TimePoint> KindHosts::ExpectedFrom(const Name& name, const Placeme
                                                  const std::map<std::string, size_t>& beside,
                                                  TimePoint now) const {
   const std::shared_ptr<const MembershipView> view = members_.View();
-  const Kind* const kind = OwnKind(name);
+  const auto kind = OwnKind(name);
   // Our own member may be missing from the first views.
   bool hosted = kind != nullptr && view->Find(members_.self()) == nullptr;
   for (const Member& member : view->members) {

@@ -4,6 +4,7 @@
 #define GRID_GRID_ACTOR_INTERNAL_SUPERVISE_HOSTED_KINDS_H_
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -39,7 +40,8 @@ class KindHosts {
 
   // False while a node that joins in the background waits for its first view of the others.
   bool KnowsMembers() const;
-  const Kind* OwnKind(const Name& name) const;  // null: this process does not host the kind
+  // Null: this process does not host the kind.
+  std::shared_ptr<const Kind> OwnKind(const Name& name) const;
   Placement PlacementFor(const Name& name) const;
   bool IsStartedByCalls(const Name& name) const;
   bool IsKeptRunning(const Name& name) const;  // by a supervisor

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <atomic>
-#include <list>
 #include <mutex>
 #include <utility>
 
@@ -85,8 +84,10 @@ Completion<Result> WithCancellableWait(Completion<Result> completion, Result can
 class KindHost::Core final : public std::enable_shared_from_this<Core> {
  public:
   Core(KindTable kinds, internal::ActorHost& actors, KindHostOptions options)
-      : actors_(&actors), self_(actors.self()), options_(std::move(options)) {
-    kinds_ = &tables_.emplace_back(std::move(kinds));
+      : kinds_(std::make_shared<const KindTable>(std::move(kinds))),
+        actors_(&actors),
+        self_(actors.self()),
+        options_(std::move(options)) {
     if (options_.clock == nullptr) options_.clock = RealClock();
     options_.log = internal::GuardedLog(options_.log);
     alarms_ = std::make_shared<internal::Alarms>(*options_.io, options_.clock);
@@ -111,12 +112,21 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
     refusing_ = std::move(why);
   }
 
-  const KindTable& kinds() const { return *kinds_.load(); }
-  absl::Status Add(const KindTable& added) {
+  std::shared_ptr<const KindTable> kinds() const {
     std::lock_guard lock(mutex_);
-    absl::StatusOr<KindTable> all = internal::ExtendedKinds(kinds(), added);
+    return kinds_;
+  }
+  std::shared_ptr<const Kind> Find(const Name& name) const {
+    const std::shared_ptr<const KindTable> table = kinds();
+    return {table, table->Find(name)};
+  }
+  absl::Status Add(const KindTable& added) {
+    // Destroy the replaced kinds after the unlock, because their functions are the program's.
+    std::shared_ptr<const KindTable> replaced;
+    std::lock_guard lock(mutex_);
+    absl::StatusOr<KindTable> all = internal::ExtendedKinds(*kinds_, added);
     if (!all.ok()) return all.status();
-    kinds_ = &tables_.emplace_back(*std::move(all));
+    replaced = std::exchange(kinds_, std::make_shared<const KindTable>(*std::move(all)));
     return absl::OkStatus();
   }
   const std::string& self() const { return self_; }
@@ -150,15 +160,13 @@ class KindHost::Core final : public std::enable_shared_from_this<Core> {
   void OnStarted(const Name& name, Holding holding, absl::StatusOr<uint64_t> started,
                  Completion<StartAnswer> completion);
 
-  // Earlier tables stay, because pointers to their kinds are in use.
-  std::list<KindTable> tables_ ABSL_GUARDED_BY(mutex_);
-  std::atomic<const KindTable*> kinds_{nullptr};  // the last one
-  internal::ActorHost* const actors_;             // used only with a pass of gate_
+  std::shared_ptr<const KindTable> kinds_ ABSL_GUARDED_BY(mutex_);
+  internal::ActorHost* const actors_;  // used only with a pass of gate_
   const std::string self_;
   mutable internal::CallGate gate_;
   KindHostOptions options_;
   std::shared_ptr<internal::Alarms> alarms_;  // the limits of stops
-  std::mutex mutex_;
+  mutable std::mutex mutex_;
   absl::Status refusing_ ABSL_GUARDED_BY(mutex_);  // OK: starts are taken
   internal::Totals<KindHostStats> totals_;
   internal::FailureLogLimit log_limit_;
@@ -178,13 +186,14 @@ void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> com
   const internal::CallGate::Pass pass(gate_);
   if (!pass) return completion(Rejected(StartAnswer::kFailed, HostClosedError("start")));
   const Name name = arguments.name;
-  const Kind* const kind = kinds().Find(name);
+  const std::shared_ptr<const Kind> kind = Find(name);
   if (kind == nullptr) {
     ++totals_[&KindHostStats::no_kind];
     return completion(Rejected(StartAnswer::kNoKind, absl::NotFoundError(absl::StrCat(
                                                          "hosts no kind for ", name.text()))));
   }
   arguments.plugin = kind->plugin;
+  arguments.start_timeout = kind->start_timeout;
   for (const auto& [key, selector] : kind->resources) arguments.resources.emplace(key, selector);
   if (absl::Status status = Admit(kind->admit, arguments); !status.ok()) {
     ++totals_[&KindHostStats::refused];
@@ -304,11 +313,15 @@ void KindHost::Core::Stop(const StopMessage& message, Completion<StopAnswer> com
   completion = WithCancellableWait(
       std::move(completion),
       internal::CarryStatus<StopAnswer>(HostClosedError("stop"), Delivery::kMaybeExecuted));
-  auto stopped = [self = shared_from_this(), limit, killed,
-                  completion = std::move(completion)](const absl::Status& result) mutable {
+  auto stopped = [self = shared_from_this(), limit, limit_ms = message.limit_ms, killed,
+                  completion = std::move(completion)](absl::Status result) mutable {
     self->alarms_->Cancel(limit);
     --self->totals_[&KindHostStats::under_way];
-    if (result.ok()) ++self->totals_[&KindHostStats::stopped];
+    if (result.ok() || absl::IsDataLoss(result)) ++self->totals_[&KindHostStats::stopped];
+    if (*killed && absl::IsDataLoss(result)) {
+      result = absl::DataLossError(absl::StrCat(
+          result.message(), "; the actor was killed: the limit of the stop is ", limit_ms, " ms"));
+    }
     auto answer = internal::CarryStatus<StopAnswer>(
         result, absl::IsNotFound(result) ? Delivery::kRejected : Delivery::kExecuted);
     answer.killed = *killed;
@@ -321,7 +334,8 @@ KindHost::KindHost(KindTable kinds, internal::ActorHost& actors, KindHostOptions
     : core_(std::make_shared<Core>(std::move(kinds), actors, std::move(options))) {}
 KindHost::~KindHost() { core_->Close(); }
 
-const KindTable& KindHost::kinds() const { return core_->kinds(); }
+std::shared_ptr<const KindTable> KindHost::kinds() const { return core_->kinds(); }
+std::shared_ptr<const Kind> KindHost::Find(const Name& name) const { return core_->Find(name); }
 absl::Status KindHost::Add(const KindTable& kinds) { return core_->Add(kinds); }
 KindHostStats KindHost::Stats() const { return core_->Stats(); }
 void KindHost::Refuse(absl::Status why) { core_->Refuse(std::move(why)); }
@@ -345,10 +359,10 @@ absl::Status KindHost::Serve(Registrar& registrar) {
     absl::Status refused = arguments.status();
     if (core == nullptr || !core->Admits(context.caller())) refused = HostClosedError("start");
     if (!refused.ok()) co_return Rejected(StartAnswer::kFailed, refused);
-    const auto report = internal::InterceptInHandler(context, ActionOf(*arguments, core->kinds()),
+    const auto report = internal::InterceptInHandler(context, ActionOf(*arguments, *core->kinds()),
                                                      arguments->name.text());
     if (!report.ok()) co_return Rejected(StartAnswer::kRefused, report.status());
-    const Kind* const kind = core->kinds().Find(arguments->name);
+    const std::shared_ptr<const Kind> kind = core->Find(arguments->name);
     if (message.default_placement && kind != nullptr && kind->placement != Placement::Spread()) {
       StartAnswer redirect =
           Rejected(StartAnswer::kFailed, absl::UnavailableError("the kind has another placement"));

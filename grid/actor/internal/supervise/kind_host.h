@@ -49,8 +49,10 @@ class KindHost {
   KindHost(const KindHost&) = delete;
   KindHost& operator=(const KindHost&) = delete;
 
-  // The present kinds. The table stays valid, but Add does not change it.
-  const KindTable& kinds() const;
+  // The present kinds. Add makes a new table, and a replaced Kind goes with its last user.
+  std::shared_ptr<const KindTable> kinds() const;
+  // As KindTable::Find, among the present kinds.
+  std::shared_ptr<const Kind> Find(const Name& name) const;
   // Hosts these kinds too, all or none. Errors: those of KindTable::Add, and
   // kFailedPrecondition if a new version changes how its actors are supervised.
   absl::Status Add(const KindTable& kinds);

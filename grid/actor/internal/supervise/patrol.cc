@@ -527,9 +527,12 @@ void PatrolCore::StopOne(const Entry& entry) {
 void PatrolCore::OnStopped(uint64_t term, const Name& name,
                            const absl::StatusOr<StopResult>& stopped) {
   if (term != term_) return;
-  if (stopped.ok()) ++totals_[&PatrolStats::stopped];
+  // The actor has ended although its stop hook has failed, which its member has logged.
+  const absl::Status status =
+      absl::IsDataLoss(stopped.status()) ? absl::OkStatus() : stopped.status();
+  if (status.ok()) ++totals_[&PatrolStats::stopped];
   if (stopped.ok() && stopped->killed) ++totals_[&PatrolStats::killed];
-  Finish(name, "stop", stopped.status(), &PatrolStats::stop_failures);
+  Finish(name, "stop", status, &PatrolStats::stop_failures);
 }
 
 void PatrolCore::SetCount(Activation::CountFunction count) {

@@ -59,11 +59,11 @@ std::map<std::string, size_t> PlanRebalancing(const std::string& self,
 }
 
 Rebalancer::Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock,
-                       const KindTable& kinds, ActorHost& actors, KindStarter& starter,
-                       GossipMembership& members)
+                       std::shared_ptr<const KindTable> kinds, ActorHost& actors,
+                       KindStarter& starter, GossipMembership& members)
     : io_(io),
       clock_(std::move(clock)),
-      kinds_(&kinds),
+      kinds_(std::move(kinds)),
       actors_(actors),
       starter_(starter),
       members_(members),
@@ -71,8 +71,8 @@ Rebalancer::Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock
   timer_.Set(clock_->Now());
 }
 
-void Rebalancer::SetKinds(const KindTable& kinds) {
-  kinds_ = &kinds;
+void Rebalancer::SetKinds(std::shared_ptr<const KindTable> kinds) {
+  kinds_ = std::move(kinds);
   counted_.clear();
   Round();
 }
@@ -121,10 +121,22 @@ size_t Rebalancer::StopOutdated(const Kind& kind, const std::vector<LocalActor>&
   const bool returns =
       activation.on_call() || activation.each_member() || activation.count() != nullptr;
   for (size_t i = 0; returns && i < running.size() && stopping + i < kind.replace_rate; ++i) {
-    actors_.RetireActor(running[i]->name, running[i]->epoch,
-                        Completion<absl::Status>([](const absl::Status&) {}));
+    const Name& name = running[i]->name;
+    actors_.ReplaceActor(
+        name, running[i]->epoch,
+        Completion<bool>(BindTo(io_, IfAlive(this, &Rebalancer::OnReplaced, name))));
   }
   return stopping + running.size();
+}
+
+void Rebalancer::OnReplaced(const Name& name, bool was_subscriber) {
+  const Kind* const kind = kinds_->Find(name);
+  if (!was_subscriber || !kind->activation.on_call() || kind->revive) return;
+  // Start the subscriber again, because a publication would not.
+  StartRequest request{.name = name};
+  request.policy.retry_maybe_executed = request.policy.retry_executed = true;
+  request.running.emplace();  // as for a call, the hashes of the names spread the actors
+  starter_.Start(std::move(request), BindTo(io_, [](const absl::StatusOr<StartResult>&) {}));
 }
 
 std::map<std::string, size_t> Rebalancer::Counts(const Kind& kind, size_t own) const {

@@ -1,5 +1,6 @@
 // Rebalancer: moves idle actors of the kinds with Kind::rebalance away from this member, while it
-// runs more than its share of them. It also stops the actors of kinds that were replaced.
+// runs more than its share of them. It also stops the actors of kinds that were replaced, and
+// starts the subscribers among them again.
 //
 // Each member publishes its numbers of actors in the SharedState, and decides only about its own
 // actors, so no member coordinates. The actors that have been idle for the longest time move first.
@@ -40,11 +41,12 @@ std::map<std::string, size_t> PlanRebalancing(const std::string& self,
 
 class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
  public:
-  Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock, const KindTable& kinds,
-             ActorHost& actors, KindStarter& starter, GossipMembership& members);
+  Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock,
+             std::shared_ptr<const KindTable> kinds, ActorHost& actors, KindStarter& starter,
+             GossipMembership& members);
 
   // The kinds have changed.
-  void SetKinds(const KindTable& kinds);
+  void SetKinds(std::shared_ptr<const KindTable> kinds);
   // Any thread.
   uint64_t moved() const { return moved_; }
 
@@ -53,6 +55,7 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
   std::vector<LocalActor> ActorsOf(const Kind& kind) const;
   // Stops some of the actors with an older version, and returns the number of all of them.
   size_t StopOutdated(const Kind& kind, const std::vector<LocalActor>& actors);
+  void OnReplaced(const Name& name, bool was_subscriber);
   // The numbers of actors of `kind` on the members that can run them.
   std::map<std::string, size_t> Counts(const Kind& kind, size_t own) const;
   void Move(const Kind& kind, size_t own);
@@ -70,7 +73,7 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
 
   boost::asio::io_context& io_;
   const std::shared_ptr<Clock> clock_;
-  const KindTable* kinds_;
+  std::shared_ptr<const KindTable> kinds_;
   ActorHost& actors_;
   KindStarter& starter_;
   GossipMembership& members_;

@@ -314,7 +314,7 @@ void Reviver::OnShared(const std::string& member, OtherHost sent,
 }
 
 bool Reviver::IsActorOfKind(const Entry& entry) const {
-  const Kind* const kind = options_.host.kinds().Find(entry.name);
+  const auto kind = options_.host.Find(entry.name);
   if (kind == nullptr || kind->path != kind_ || entry.holding != Holding::kExclusive) return false;
   // A host without Kind::revive sets no mark. But a deeper name may be that of an actor's child.
   return entry.attributes.contains(kReviveMark) || entry.name.size() == kind_.size() + 1;

@@ -136,6 +136,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
                  Completion<absl::Status> completion) override;
 
   void RetireActor(const Name& name, uint64_t epoch, Completion<absl::Status> completion) override;
+  void ReplaceActor(const Name& name, uint64_t epoch, Completion<bool> completion) override;
 
  private:
   class SessionProbe;
@@ -165,9 +166,10 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void OnReleased(const Resident& resident);
   void OnSubscriptionEnded(const std::shared_ptr<Resident>& resident);
   std::shared_ptr<Resident> Find(const Name& name, uint64_t epoch) const;
-  // Completes when the actor has ended, and returns it; null if it is not here.
-  std::shared_ptr<Resident> AwaitEnd(const Name& name, uint64_t epoch,
-                                     Completion<absl::Status> completion);
+  // Gets OK or kNotFound, and the cell of an actor that has stopped.
+  using EndFunction = absl::AnyInvocable<void(absl::Status found, const ActorCell* ended)>;
+  // Returns the actor, or null if it is not here. Calls `done` when it has ended, on the control thread.
+  std::shared_ptr<Resident> AwaitEnd(const Name& name, uint64_t epoch, EndFunction done);
   std::shared_ptr<ResidentBox> FencedPredecessor(const Target& next) const;
   // Whether actors may still start.
   bool IsOpen() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
