@@ -88,3 +88,17 @@ def test_gridctl_and_sighup_reload(tmp_path: pathlib.Path) -> None:
 def test_without_the_option_admin_callers_get_no_rights(member: grid.Node) -> None:
     with member, pytest.raises(AssertionError):
         gridctl("log-level", "error", "--remote", member.name, "--timeout", "60s")
+
+
+@pytest.mark.parametrize("setup, options, shown", [
+    ("", "log_level='debug'", 1), ("logging.basicConfig()", "log_level='info'", 1), ("", "", 0),
+    ("logging.getLogger('grid').setLevel(logging.ERROR)", "log_level='debug'", 0)])
+def test_log_level_shows_the_log_without_further_setup(tmp_path: pathlib.Path, setup: str, options: str,
+                                                       shown: int) -> None:
+    with script(f"""
+        import logging
+        {setup}
+        grid.Node(local=sys.argv[1], plugins=sys.argv[2], {options})
+    """, free_address(), tmp_path) as program:
+        status, output = program.result()
+        assert (status, output.count("there is no")) == (0, shown), output

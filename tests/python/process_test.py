@@ -5,6 +5,8 @@ import os
 import pathlib
 import signal
 import socket
+import subprocess
+import sys
 
 import pytest
 
@@ -204,3 +206,9 @@ def test_nothing_grows_in_100_000_calls_streams_and_failures(client):
     before, after = measure(10), measure(90)
     objects, files, memory = (new - old for old, new in zip(before, after))
     assert objects < 100 and files <= 0 and memory < 3 << 20, (objects, files, memory)
+
+
+def test_a_free_threaded_python_gets_an_import_error() -> None:
+    """tools/check python also runs a real one."""
+    done = subprocess.run([sys.executable, "-c", "import sys; sys.abiflags = 't'; import grid"], capture_output=True)
+    assert b"ImportError: grid does not support a free-threaded build" in done.stderr

@@ -1,10 +1,12 @@
 """Declared types, multimaps, keys, and the memory of decoded values."""
+import ctypes
 import datetime
 import enum
 import random
 import struct
+import sys
 import tracemalloc
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from typing import Annotated, Any, Literal, NamedTuple, NewType, NotRequired, Optional, TypedDict
 
 import msgpack  # type: ignore
@@ -36,10 +38,10 @@ class Level(enum.IntEnum):
     (datetime.datetime, [datetime.datetime.now(datetime.UTC)], [1]), (Optional[int], [None, 1], ["1"]),
     (list[int] | list[str], [[1], ["a"]], [[1, "a"]]), (Literal["a", Level.LOW], ["a", 1], ["b", []]),
     (list, [[1, "a"]], [{}]), (list[int], [[], [1]], [[1, "2"]]), (Sequence[str], [["a"], "ab"], [[1]]),
-    (tuple[int, str], [[1, "a"]], [[1], ["a", 1], [1, "a", 2]]), (tuple[int, ...], [[1, 2, 3]], [[1, "a"]]),
+    (tuple[int, str], [(1, "a")], [[1], ["a", 1], [1, "a", 2]]), (tuple[int, ...], [(1, 2, 3)], [[1, "a"]]),
     (dict, [{1: 2}], [[]]), (Mapping[str, int], [{"a": 1}], [{1: 1}, {"a": "1"}]),
     (dict[tuple[int, int], str], [{(1, 2): "a"}], [{(1, "2"): "a"}]), (NewType("User", int), [1], ["1"]),
-    (Annotated[int, "note"], [1], ["1"]), (Level, [1, 2], ["LOW"]), (Point, [[1], [1, "a"]], [[], ["a"]]),
+    (Annotated[int, "note"], [1], ["1"]), (Level, [1], [2, "LOW"]), (Point, [(1, "a")], [[], ["a"]]),
     (Tree, [{"size": 1, "newer": 1, "later": 1, "children": [{"size": 2}]}], [{}, {"size": 1, "children": [{}]}])])
 def test_a_declared_type_is_checked(kind: Any, valid: list[object], invalid: list[object]) -> None:
     form = Form(kind)
@@ -48,6 +50,90 @@ def test_a_declared_type_is_checked(kind: Any, valid: list[object], invalid: lis
     for value in invalid:
         with pytest.raises(grid.InvalidArgument, match="^payload"):
             form.decode(form.encode(value))
+
+
+class Side(enum.Enum):
+    BUY = "buy"
+    ORIGIN = 0, 0
+
+
+class Rights(enum.IntFlag):
+    READ = 1
+
+
+class Order(TypedDict):
+    parts: "NotRequired[list[Order]]"
+    side: Side
+
+
+class Chain(NamedTuple):
+    level: Level
+    next: "Optional[Chain]" = None
+
+
+class Link(Chain):
+    pass
+
+
+@pytest.mark.parametrize("kind, sent, received", [
+    (Side, "buy", Side.BUY), (Side, [0, 0], Side.ORIGIN), (Rights, 7, Rights(7)), (enum.IntEnum, 5, 5),
+    (Literal[Level.LOW, 2], 1, Level.LOW), (Level | int, 1, Level.LOW), (Level | int, 2, 2), (Side | None, None, None),
+    (tuple, [1, [2]], (1, [2])), (tuple[Level, list[int]], [1, [2]], (Level.LOW, [2])), (Point, [1], Point(1, "")),
+    (tuple[str, *tuple[int, ...]], ["a", 1], ("a", 1)), (list[int] | tuple[int], [1], [1]), (set, [[1]], {(1,)}),
+    (frozenset[Point], [[1]], frozenset({Point(1)})), (Set[Level], [1], {Level.LOW}), (Iterable[int], 1, 1),
+    (Iterable[Side], ["buy"], [Side.BUY]), (dict[Side, set[int]], {"buy": [1]}, {Side.BUY: {1}}),
+    (Link, [1, [1]], Link(Level.LOW, Chain(Level.LOW))), (grid.Attached[Level], 1, grid.Attached(Level.LOW, b"")),
+    (Order, {"side": "buy", "parts": [{"side": "buy"}], "more": [1]},
+     {"side": Side.BUY, "parts": [{"side": Side.BUY}], "more": [1]})])
+def test_a_value_gets_its_declared_classes_and_can_be_sent_on(kind: Any, sent: object, received: object) -> None:
+    form = Form(kind)
+    assert repr(form.decode(form.encode(sent))) == repr(received)
+    assert repr(form.decode(form.encode(getattr(received, "value", received)))) == repr(received)
+
+
+def test_only_declarations_with_such_classes_convert() -> None:
+    assert Form(dict[str, list[Tree]])._check.convert is None
+
+
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are evaluated late from 3.14 on")
+def test_annotations_may_have_names_for_type_checkers() -> None:
+    names: dict[str, Any] = {"__name__": __name__, **globals()}
+    exec("""
+type Pair = tuple[int, int]
+class Record(TypedDict):
+    at: Pair
+    price: Decimal
+    note: NotRequired[Decimal]
+class Row(NamedTuple):
+    level: Level
+    price: Decimal
+class Shop(grid.Actor):
+    price: Decimal
+""", names)
+    assert Form(names["Record"]).decode(ANY.encode({"at": [1, 2], "price": "1"})) == {"at": (1, 2), "price": "1"}
+    assert Form(names["Row"]).decode(ANY.encode([1, "1"])).level is Level.LOW
+    assert callable(names["Shop"].save)
+
+
+def test_arrays_are_sent_as_their_values_or_refused_with_the_remedy(member: grid.Node) -> None:
+    numpy = pytest.importorskip("numpy")
+    member.handle(grid.Handler(1))(lambda value: value)
+    with member, grid.Client(member.name) as client:
+        def echo(value: object) -> Any:
+            return client.call(grid.Handler(1), value)
+
+        assert repr(echo([numpy.int64(7), numpy.float32(0.5), numpy.bool_(True)])) == "[7, 0.5, True]"
+        for array in numpy.array([1], "datetime64[s]"), numpy.zeros(1, [("Odd", "i4")]):
+            assert echo(grid.Attached(0, array)).data == array.tobytes()
+        assert echo(grid.Attached(0, memoryview(array))).data == array.tobytes()
+        objects = numpy.array(["cat"], object)
+        for data in objects, memoryview(objects), numpy.zeros(1, [("a", "O")]), (ctypes.py_object * 1)("cat"):
+            with pytest.raises(TypeError, match="addresses"):
+                echo(grid.Attached(0, data))
+        for value, reason in [(grid.Attached(0, numpy.ones((2, 3)).T), "ascontiguousarray"),
+                              ({"w": numpy.ones(2)}, "grid.Attached"), (numpy.datetime64(1, "ns"), "datetime64")]:
+            with pytest.raises(TypeError, match=reason):
+                echo(value)
 
 
 def test_requests_inputs_messages_and_responses_are_checked(member: grid.Node) -> None:
