@@ -272,7 +272,7 @@ def product(depth: int) -> Any:
 
 
 @pytest.mark.parametrize("kind, value", [
-    (msgpack.ExtType, msgpack.ExtType(5, b"x")), (tuple[str, *tuple[int, ...]], ["a", 1, 2]),  # type: ignore
+    (msgpack.ExtType, msgpack.ExtType(5, b"x")), (tuple[str, *tuple[int, ...]], ("a", 1, 2)),  # type: ignore
     (Product, product(40)), (Product, product(300))])
 def test_a_right_declaration_passes(kind: Any, value: object) -> None:
     assert Form(kind).decode(Form(kind).encode(value)) == value
