@@ -63,16 +63,17 @@ def test_a_pickled_state_gets_the_classes_of_its_actors_version(tmp_path: pathli
         trainer = node.actor("ml/trainer/1")
         node.start_actor("ml/explicit/1")  # keeps the first version in use
         assert trainer.call("step", 1) == [1, 0, 0, 0]
-        for version, helper in (1, 0), (2, 2):
+        # A thread of the program's own gets the former classes after a helper has changed.
+        for version, helper in (1, 0), (2, 0 if way == "own_thread" else 2):
             install(tmp_path, version, helper, way, placement)
             node.reload()
             until(lambda: trainer.call("step", 0)[1] == version)
             assert trainer.call("step", 1) == [version + 1, version, version, helper]
         assert node.actor("ml/explicit/1").call("step", 5) == [5, 0, 0, 0]
     with hosting(tmp_path) as node:
-        assert node.actor("ml/trainer/1").call("step", 0) == [3, 2, 2, 2]
+        assert node.actor("ml/trainer/1").call("step", 0) == [3, 2, 2, helper]
         node.start_actor("ml/explicit/1")
-        assert node.actor("ml/explicit/1").call("step", 0) == [5, 2, 2, 2]
+        assert node.actor("ml/explicit/1").call("step", 0) == [5, 2, 2, helper]
 
 
 def test_a_state_of_release_0_12_opens(tmp_path: pathlib.Path) -> None:
@@ -95,7 +96,7 @@ def test_a_state_of_release_0_12_opens(tmp_path: pathlib.Path) -> None:
 def shared(monkeypatch: pytest.MonkeyPatch) -> types.ModuleType:
     """A module by which a plugin reaches the test."""
     module = types.ModuleType("shared")
-    module.tables, module.kept = weakref.WeakSet(), []
+    module.tables, module.kept, module.functions = weakref.WeakSet(), [], []
     monkeypatch.setitem(sys.modules, "shared", module)
     return module
 
@@ -142,15 +143,24 @@ def test_replaced_versions_are_freed(tmp_path: pathlib.Path, shared: types.Modul
 def test_objects_and_handlers_of_a_replaced_version_keep_working(tmp_path: pathlib.Path,
                                                                  shared: types.ModuleType) -> None:
     def deploy(version: int) -> None:
+        write(tmp_path / "code/shop/_early.py", "")
         write(tmp_path / "code/shop/_late.py", f"VERSION = {version}")
         write(tmp_path / "code/shop/main.py", """
-            import grid, shared
+            import pickle, grid, shared
+            from . import _early
             class Note: pass
-            shared.kept.append(Note())
             def version(_):
-                from ._late import VERSION
-                return VERSION
-            def register(node, realm): node.handle(grid.Handler(1))(version)
+                from . import _late
+                assert type(_late) is type(_early) is type(grid)  # no slower kind of module
+                return _late.VERSION
+            class Saver(grid.Actor):
+                @grid.on("save")
+                def save_notes(self, _): return len(pickle.loads(pickle.dumps(shared.kept)))
+            shared.kept.append(Note())
+            shared.functions.append(version)
+            def register(node, realm):
+                node.handle(grid.Handler(1))(version)
+                node.host(realm + "/saver", Saver)
         """)
 
     deploy(0)
@@ -160,6 +170,8 @@ def test_objects_and_handlers_of_a_replaced_version_keep_working(tmp_path: pathl
             node.reload()
         assert client.call(grid.Handler(1)) == 0
         assert list(map(type, pickle.loads(pickle.dumps(shared.kept)))) == list(map(type, shared.kept))
+        assert node.actor("shop/saver/1").call("save") == 3
+    assert [function(None) for function in shared.functions] == [0, 1, 2]
 
 
 def test_a_replaced_subscriber_starts_again_without_a_call(tmp_path: pathlib.Path, shared: types.ModuleType) -> None:
@@ -169,7 +181,7 @@ def test_a_replaced_subscriber_starts_again_without_a_call(tmp_path: pathlib.Pat
             class Worker(grid.Actor):
                 def on_start(self):
                     self.subscribe("weights")
-                    shared.kept.append({version})
+                    shared.kept.append([{version}, self.parameters["model"]])
                 @grid.on("new")
                 def new(self, weights): shared.kept.append(weights)
             def register(node, realm): node.host(realm + "/worker", Worker)
@@ -177,9 +189,9 @@ def test_a_replaced_subscriber_starts_again_without_a_call(tmp_path: pathlib.Pat
 
     deploy(0)
     with hosting(tmp_path) as node:
-        node.start_actor("ml/worker/1")
+        node.start_actor("ml/worker/1", {"model": "big"})
         deploy(1)
         node.reload()
-        until(lambda: shared.kept == [0, 1] and node.names("weights"))
+        until(lambda: shared.kept == [[0, "big"], [1, "big"]] and node.names("weights"))
         node.publish("weights", "new", "new")
-        assert shared.kept == [0, 1, "new"]
+        assert shared.kept[2:] == ["new"]

@@ -12,7 +12,7 @@ from typing import Any
 
 from . import _native
 from ._actors import Actor, handlers_of
-from ._code import Version, collect_garbage, running_version
+from ._code import Caller, Version, collect_garbage, running_actor
 from ._errors import Unimplemented
 from ._operations import Handle
 from ._workers import Context, Job, Subject, workers
@@ -47,6 +47,8 @@ class Cell:
 
     def __init__(self, subject: Subject, kept: object) -> None:
         self.subject, self._kept = subject, kept
+        self.caller = Caller(kept.name if isinstance(kept, Version) else "", is_starting=True)
+        subject.variables.run(running_actor.set, self.caller)
 
     def release(self) -> None:
         if (actor := vars(self).pop("actor", None)) is not None:
@@ -85,8 +87,6 @@ class HostedKind:
     def on_start(self, context: Context, number: int, start: tuple[tuple[str, list[tuple[str, str]]], Handle]) -> None:
         (name, parameters), state = start
         cell = self._cells[number] = Cell(Subject(self._member, name, contextvars.Context()), self._kept)
-        if isinstance(self._kept, Version):
-            cell.subject.variables.run(running_version.set, self._kept.name)
         if self._has_thread_left():
             with contextlib.suppress(RuntimeError):  # the actor then uses the pool
                 self._threads[number] = OwnThread()
@@ -135,7 +135,7 @@ class HostedKind:
     def _submit(self, context: Context, number: int, event: str, function: Callable[[], Any],
                 encode: Callable[[Any], Any] | None = None, letter: tuple[str, str] = ("", "")) -> None:
         cell = self._cells[number]
-        cell.actor._grid_job = context._job
+        cell.actor._grid_job, cell.caller.is_starting = context._job, False
         subject = Subject(*cell.subject[:3], *letter)
         job = Job(context, f"{event} of {subject.name}", function, encode, self._node._loop, subject)
         self._run(number, job, inspect.iscoroutinefunction(function))

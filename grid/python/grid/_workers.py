@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
 from . import _endpoint, _native
-from ._code import collect_garbage, running_version
+from ._code import collect_garbage, running_actor
 from ._endpoint import logger
 from ._errors import CLASSES, Cancelled, Error, FailedPrecondition, Internal, ResourceExhausted, Unknown
 from ._operations import EXPIRED, Handle, Operation, Until, fork_hooks, take_events, wait, waiting
@@ -204,10 +204,10 @@ class _Call(concurrent.futures.Future[Any]):
 
     def __init__(self, function: Callable[[], Any]) -> None:
         super().__init__()
-        self._function, self._version = function, running_version.get()
+        self._function, self._caller = function, running_actor.get()
 
     def run(self) -> None:
-        running_version.set(self._version)
+        running_actor.set(self._caller)
         if self.set_running_or_notify_cancel():
             try:
                 self.set_result(self._function())
