@@ -55,6 +55,7 @@ def test_a_declared_type_is_checked(kind: Any, valid: list[object], invalid: lis
 class Side(enum.Enum):
     BUY = "buy"
     ORIGIN = 0, 0
+    RANGE = {"from": [1]}
 
 
 class Rights(enum.IntFlag):
@@ -77,6 +78,8 @@ class Link(Chain):
 
 @pytest.mark.parametrize("kind, sent, received", [
     (Side, "buy", Side.BUY), (Side, [0, 0], Side.ORIGIN), (Rights, 7, Rights(7)), (enum.IntEnum, 5, 5),
+    (set[int] | list[int], [1, 1], [1, 1]),
+    (Side, {"from": [1]}, Side.RANGE), (Side | complex, "buy", Side.BUY), (Iterable[Level], {1: 2}, {Level.LOW: 2}),
     (Literal[Level.LOW, 2], 1, Level.LOW), (Level | int, 1, Level.LOW), (Level | int, 2, 2), (Side | None, None, None),
     (tuple, [1, [2]], (1, [2])), (tuple[Level, list[int]], [1, [2]], (Level.LOW, [2])), (Point, [1], Point(1, "")),
     (tuple[str, *tuple[int, ...]], ["a", 1], ("a", 1)), (list[int] | tuple[int], [1], [1]), (set, [[1]], {(1,)}),
@@ -99,9 +102,9 @@ def test_only_declarations_with_such_classes_convert() -> None:
 def test_annotations_may_have_names_for_type_checkers() -> None:
     names: dict[str, Any] = {"__name__": __name__, **globals()}
     exec("""
-type Pair = tuple[int, int]
+type Pair[T] = tuple[T, T]
 class Record(TypedDict):
-    at: Pair
+    at: Pair[int]
     price: Decimal
     note: NotRequired[Decimal]
 class Row(NamedTuple):

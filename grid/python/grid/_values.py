@@ -86,6 +86,8 @@ class Form:
             return value.SerializeToString()
         if not self.shape:
             raise TypeError(f"the payload must be {(self._protobuf or bytes).__name__}, not {type(value).__name__}")
+        if type(value) is memoryview:
+            _sendable(value)
         try:
             packer = _idle_packers.pop()
         except IndexError:
