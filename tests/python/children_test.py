@@ -6,6 +6,7 @@ import os
 import pathlib
 import signal
 import socket
+import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -28,8 +29,10 @@ class Job(grid.Actor):
         atexit.register(log.write, "atexit\n")
 
     @grid.on("watch")
-    def watch(self, _: None) -> None:
+    def watch(self, _: None) -> int | None:
+        (child := FORK.Process(target=time.sleep, args=[2 * LIMIT])).start()
         threading.Thread(target=threading.Event().wait, daemon=False).start()
+        return child.pid
 
     @grid.on("fork")
     def fork(self, _: None) -> int:
@@ -55,6 +58,7 @@ class Job(grid.Actor):
     def spawn(self, _: None) -> int | None:
         (child := multiprocessing.get_context("spawn").Process(target=time.sleep, args=[0])).start()
         child.join()
+        assert sys.modules["__main__"].__file__
         return child.exitcode
 
 
@@ -65,13 +69,14 @@ def job(member: grid.Node) -> Iterator[grid.Recipients]:
         yield member.actor("a/job/1")
 
 
-@pytest.mark.parametrize("endless_thread", [False, True])
+@pytest.mark.parametrize("leaves_work", [False, True])
 def test_an_orderly_stop_ends_the_process_as_python_does(member: grid.Node, job: grid.Recipients,
-                                                         tmp_path: pathlib.Path, endless_thread: bool) -> None:
+                                                         tmp_path: pathlib.Path, leaves_work: bool) -> None:
     job.call("append", str(tmp_path / "records"))
-    if endless_thread:
-        job.call("watch")
-    member.stop_actor("a/job/1")
+    with contextlib.ExitStack() as stack:
+        if leaves_work:
+            stack.callback(os.kill, job.call("watch"), signal.SIGKILL)
+        member.stop_actor("a/job/1")
     assert (tmp_path / "records").read_text().split() == ["actor", "module", "atexit"]
 
 

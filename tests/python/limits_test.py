@@ -36,6 +36,9 @@ def test_a_stop_hook_that_is_cut_short_fails_the_stop(member: grid.Node, placeme
             with pytest.raises(grid.DataLoss, match=f"{name}.*{reason}"):
                 member.stop_actor(name, limit=limit)
         assert not member.names("a")
+        member.start_actor("a/hasty/2")
+        with pytest.raises(grid.DataLoss, match="a/hasty/2.*stop_timeout is 50 ms"):
+            member.close()
 
 
 def test_a_plain_stop_hook_that_ends_late_does_not_fail_the_stop(member: grid.Node) -> None:
@@ -49,8 +52,12 @@ def test_an_isolated_start_has_the_limit_of_its_kind(member: grid.Node) -> None:
     member.host("a/late", Late, placement="isolated(spread)", start_timeout=0.05)
     with pytest.raises(grid.InvalidArgument, match="start_timeout"):
         member.host("a/never", Late, start_timeout=0)
-    with member, pytest.raises(grid.DeadlineExceeded, match="50 ms, the start_timeout"):
-        member.start_actor("a/late/1", {"start": str(LIMIT)})
+    member.host("a/patient", Late, placement="isolated(spread)", start_timeout=LIMIT)
+    with member:
+        with pytest.raises(grid.DeadlineExceeded, match="50 ms, the start_timeout"):
+            member.start_actor("a/late/1", {"start": str(LIMIT)})
+        with pytest.raises(grid.DeadlineExceeded):
+            member.start_actor("a/patient/1", {"start": "0.5"}, timeout=0.1)
 
 
 @pytest.mark.parametrize("max_concurrent, streams", [(None, 256), (1100, 1100)])

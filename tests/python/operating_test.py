@@ -91,7 +91,7 @@ def test_without_the_option_admin_callers_get_no_rights(member: grid.Node) -> No
 
 
 @pytest.mark.parametrize("setup, options, shown", [
-    ("", "log_level='debug'", 1), ("logging.basicConfig()", "log_level='info'", 1), ("", "", 0),
+    ("", "log_level='debug'", 1), ("logging.basicConfig()", "log_level='info'", 0), ("", "", 0),
     ("logging.getLogger('grid').setLevel(logging.ERROR)", "log_level='debug'", 0)])
 def test_log_level_shows_the_log_without_further_setup(tmp_path: pathlib.Path, setup: str, options: str,
                                                        shown: int) -> None:

@@ -14,6 +14,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <string>
 #include <utility>
 
 #include "absl/base/thread_annotations.h"
@@ -76,6 +77,23 @@ class RestartPauses {
   TimePoint next_sweep_ ABSL_GUARDED_BY(mutex_);
 };
 
+// The text of the latest failure, for an error that otherwise only counts them. Any thread.
+class LatestFailure {
+ public:
+  void Set(std::string text) {
+    std::lock_guard lock(mutex_);
+    text_ = std::move(text);
+  }
+  std::string Get() {
+    std::lock_guard lock(mutex_);
+    return text_;
+  }
+
+ private:
+  std::mutex mutex_;
+  std::string text_ ABSL_GUARDED_BY(mutex_);
+};
+
 struct ActorRuntime {
   ActorRuntime(boost::asio::io_context& control_io, boost::asio::io_context& threads_io,
                std::shared_ptr<Clock> its_clock, std::shared_ptr<LogSink> its_log,
@@ -111,6 +129,7 @@ struct ActorRuntime {
   Totals<ActorStats> counters;
   LetterLedger letters;
   RestartPauses restart_pauses;
+  LatestFailure failed_stop_hook;
   FailureLogLimit log_limit;
   std::atomic<uint64_t> lost{0};  // messages that were dropped when no sender waited for them
   const std::shared_ptr<HookPermits> hook_permits = std::make_shared<HookPermits>(alarms);

@@ -50,19 +50,12 @@ class Process:
             threading.Thread(target=self._forward_log, args=[self._log_port], name="grid-log", daemon=True).start()
         return self._log_port
 
-    def show_log(self) -> None:
-        """Lets the nodes' levels decide, unless the program has set one for the logger."""
-        self.shows_log = True
-        if logger.level == logging.NOTSET:
-            logger.setLevel(logging.DEBUG)
-
     def _forward_log(self, port: Handle) -> None:
         # Python aborts if a daemon thread holds the lock of stderr at exit.
         with contextlib.suppress(FailedPrecondition):  # under gevent this is a greenlet, which a fork copies
             while (lines := take_events(port, 3600)) is not None and not self.exiting:
                 for level, text, dropped in lines:
-                    if level == logging.DEBUG:  # a file or an operator has asked for it
-                        self.show_log()
+                    self.shows_log |= level == logging.DEBUG  # a file or an operator has asked for it
                     log(level, text + (f" ({dropped} earlier lines were dropped)" if dropped else ""))
 
 
@@ -71,8 +64,8 @@ fork_hooks.append(lambda: globals().update(process=Process()))
 
 
 def log(level: int, text: str) -> None:
-    # Python's last resort prints only warnings and errors.
-    if level < logging.WARNING and process.shows_log and logger.isEnabledFor(level) and not logger.hasHandlers():
+    # Print it if the program has not configured `logging`, which would then print only warnings and errors.
+    if process.shows_log and logger.level <= level < logging.WARNING and not logger.hasHandlers():
         logging.StreamHandler().handle(logging.makeLogRecord({"msg": text}))
     else:
         logger.log(level, "%s", text)
@@ -155,8 +148,7 @@ class Backend:
 
     def __init__(self, options: dict[str, Any]) -> None:
         notice_fork()
-        if options.get("log_level") in ("debug", "info"):
-            process.show_log()
+        process.shows_log |= options.get("log_level") in ("debug", "info")
         self.node, self.name = _native.new_node(options, process.log_port())
         self.process, self.start_begun, self.started = process, False, False
         self.failure: Error | None = None  # of the start

@@ -111,9 +111,9 @@ class Node(Endpoint):
 
     @blocking
     def start_actor(self, name: str, parameters: Mapping[str, str] | None = None, *,
-                    placement: str | None = None) -> Operation[str]:
+                    placement: str | None = None, timeout: float = 60) -> Operation[str]:
         """Starts an actor unless it runs, and returns its member. `placement` replaces that of its kind."""
-        step = _native.start_actor, (yield from self._start()).node, name, plain(parameters), placement
+        step = _native.start_actor, (yield from self._start()).node, name, plain(parameters), placement, timeout
         return str((yield from unless_deadlocked(step, self.name, name)))
 
     @blocking

@@ -94,8 +94,9 @@ std::pair<std::string, std::string> FindKind(const NodeHandle& node, const std::
 }
 
 void StartActor(ReplyTo reply, const NodeHandle& node, const std::string& name,
-                const TextPairs& parameters, const OptionalText& placement) {
+                const TextPairs& parameters, const OptionalText& placement, Period timeout) {
   StartRequest request{.name = Checked(Name::Parse(name))};
+  request.policy.deadline = timeout;
   request.parameters.insert(parameters.begin(), parameters.end());
   if (placement.has_value()) request.placement = Checked(Placement::Parse(*placement));
   node->WithDirectory().starter().Start(std::move(request), [reply](const auto& started) {
@@ -128,7 +129,8 @@ void ListNames(ReplyTo reply, const NodeHandle& node, const std::string& path) {
     Export<Deliver>("deliver", "reply", "to", "how", "message", "value", "end", "metadata"),
     Export<Publish>("publish", "reply", "node", "topic", "message", "value", "epoch"),
     Export<FindKind>("find_kind", "node", "name"),
-    Export<StartActor>("start_actor", "reply", "node", "name", "parameters", "placement"),
+    Export<StartActor>("start_actor", "reply", "node", "name", "parameters", "placement",
+                       "timeout"),
     Export<StopActor>("stop_actor", "reply", "node", "name", "member", "limit"),
     Export<ListNames>("names", "reply", "node", "path")};
 

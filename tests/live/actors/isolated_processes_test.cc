@@ -221,12 +221,14 @@ TEST_F(IsolatedProcessesTest, ExitHandlersRunAfterAnOrderlyStopButNotAfterALostL
   }
 }
 
-TEST_F(IsolatedProcessesTest, AHangingExitHandlerIsKilledWithoutFailingTheStop) {
-  Make({.stop = milliseconds(300)});
+TEST_F(IsolatedProcessesTest, AHangingExitHandlerIsKilledAndFailsTheStop) {
+  Make({.stop = seconds(2)});
   const auto cell = Start("1", {}, {{"_hook", "save"}});
   ASSERT_TRUE(world_->Ask(*cell, kAtExit).ok());
-  Stop(*cell);
-  EXPECT_TRUE(Logged("did not exit within 300 ms"));
+  auto stopped = world_->Stopped(*cell);
+  cell->Stop(StopMode::kAfterCurrent);
+  const absl::Status why = stopped.get();
+  EXPECT_TRUE(why.ToString().contains("the limit of its exit is 2000 ms")) << why;
 }
 
 TEST_F(IsolatedProcessesTest, AHookThatIsKilledFailsTheStopWithItsLimit) {

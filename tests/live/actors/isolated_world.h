@@ -43,13 +43,13 @@ class IsolatedWorld {
     absl::Status status;
   };
   Started Start(const std::string& key, StartParameters parameters = {}, ActorOptions options = {},
-                std::chrono::milliseconds start_timeout = Kind().start_timeout) {
+                std::chrono::milliseconds start_timeout = internal::kDefaultStartTimeout) {
     const Name name =
         *Name::Parse((options.fenced_stop_hook ? "test/fenced/" : "test/worker/") + key);
     return Start(name, std::move(parameters), std::move(options), start_timeout);
   }
   Started Start(const Name& name, StartParameters parameters, ActorOptions options = {},
-                std::chrono::milliseconds start_timeout = Kind().start_timeout) {
+                std::chrono::milliseconds start_timeout = internal::kDefaultStartTimeout) {
     StartArguments arguments{.name = name, .parameters = std::move(parameters)};
     arguments.caller.host = "http://starter";
     arguments.start_timeout = start_timeout;

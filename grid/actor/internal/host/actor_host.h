@@ -81,11 +81,13 @@ class ActorHost {
   virtual void RetireActor(const Name& name, uint64_t epoch, Completion<absl::Status> completion) {
     StopActor(name, epoch, StopMode::kAfterQueue, std::move(completion));
   }
-  // As RetireActor. Completes with whether the actor has ended as a subscriber with an exclusive name.
-  virtual void ReplaceActor(const Name& name, uint64_t epoch, Completion<bool> completion) {
+  // As RetireActor. If the actor has ended as a subscriber with an exclusive name, this completes with the
+  // attributes of its start.
+  virtual void ReplaceActor(const Name& name, uint64_t epoch,
+                            Completion<std::optional<Attributes>> completion) {
     RetireActor(name, epoch,
-                Completion<absl::Status>(
-                    [done = std::move(completion)](const absl::Status&) mutable { done(false); }));
+                Completion<absl::Status>([done = std::move(completion)](
+                                             const absl::Status&) mutable { done(std::nullopt); }));
   }
 };
 

@@ -135,9 +135,10 @@ void ActorCell::SkipStopHook() {
 
 void ActorCell::OnStopHookEnd(const absl::Status& status) {
   if (status.ok()) return Finish();
-  Count(runtime_->counters[&ActorStats::stop_hooks_failed]);
   const std::string text =
       absl::StrCat(name().text(), ": the stop hook failed: ", status.ToString());
+  runtime_->failed_stop_hook.Set(text);
+  Count(runtime_->counters[&ActorStats::stop_hooks_failed]);
   stop_hook_error_ = absl::DataLossError(text);
   if (stopping() == Stopping::kKill) {
     // With a limit, because a lost lease kills all actors at once.

@@ -250,17 +250,17 @@ void IsolatedProcess::OnLimit() {
                      start_timeout_.count(), " ms, the start_timeout of its kind"));
   } else {
     ++runner_->counters()[&IsolatedProcessesStats::killed];
-    const std::string why =
-        actor_stopped_ ? absl::StrCat("did not exit within ", runner_->options().stop.count(),
-                                      " ms of its actor's stop, and is being killed")
-                       : "did not stop in time and is being killed; "
-                         "allow a longer stop timeout if it needs one";
-    runner_->Log(LogLevel::kWarning, absl::StrCat("actor ", name_, ", process ", pid_, ": ", why));
-    if (!actor_stopped_) {
-      hook_error_ = absl::DeadlineExceededError(
-          absl::StrCat("its process was killed: the limit ActorOptions::stop_timeout is ",
-                       duration_cast<milliseconds>(hook_time_).count(), " ms"));
-    }
+    const std::string limit =
+        actor_stopped_ ? absl::StrCat("the limit of its exit is ", runner_->options().stop.count())
+                       : absl::StrCat("the limit ActorOptions::stop_timeout is ",
+                                      duration_cast<milliseconds>(hook_time_).count());
+    hook_error_ =
+        absl::DeadlineExceededError(absl::StrCat("its process was killed: ", limit, " ms"));
+    runner_->Log(LogLevel::kWarning,
+                 absl::StrCat("actor ", name_, ", process ", pid_,
+                              ": did not stop in time and is being killed; ",
+                              actor_stopped_ ? "shorten its exit handlers"
+                                             : "allow a longer stop timeout if it needs one"));
   }
   Kill();
 }

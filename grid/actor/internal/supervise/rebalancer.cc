@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <optional>
+#include <string_view>
 #include <utility>
 
 #include "absl/strings/numbers.h"
@@ -122,18 +123,22 @@ size_t Rebalancer::StopOutdated(const Kind& kind, const std::vector<LocalActor>&
       activation.on_call() || activation.each_member() || activation.count() != nullptr;
   for (size_t i = 0; returns && i < running.size() && stopping + i < kind.replace_rate; ++i) {
     const Name& name = running[i]->name;
-    actors_.ReplaceActor(
-        name, running[i]->epoch,
-        Completion<bool>(BindTo(io_, IfAlive(this, &Rebalancer::OnReplaced, name))));
+    actors_.ReplaceActor(name, running[i]->epoch,
+                         Completion<std::optional<Attributes>>(
+                             BindTo(io_, IfAlive(this, &Rebalancer::OnReplaced, name))));
   }
   return stopping + running.size();
 }
 
-void Rebalancer::OnReplaced(const Name& name, bool was_subscriber) {
+void Rebalancer::OnReplaced(const Name& name, const std::optional<Attributes>& subscriber) {
   const Kind* const kind = kinds_->Find(name);
-  if (!was_subscriber || !kind->activation.on_call() || kind->revive) return;
+  if (!subscriber.has_value() || !kind->activation.on_call() || kind->revive) return;
   // Start the subscriber again, because a publication would not.
   StartRequest request{.name = name};
+  for (const auto& [key, value] : *subscriber) {
+    if (key.starts_with(kParameterPrefix))
+      request.parameters[key.substr(std::string_view(kParameterPrefix).size())] = value;
+  }
   request.policy.retry_maybe_executed = request.policy.retry_executed = true;
   request.running.emplace();  // as for a call, the hashes of the names spread the actors
   starter_.Start(std::move(request), BindTo(io_, [](const absl::StatusOr<StartResult>&) {}));

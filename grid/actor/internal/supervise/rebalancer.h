@@ -18,6 +18,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -55,7 +56,7 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
   std::vector<LocalActor> ActorsOf(const Kind& kind) const;
   // Stops some of the actors with an older version, and returns the number of all of them.
   size_t StopOutdated(const Kind& kind, const std::vector<LocalActor>& actors);
-  void OnReplaced(const Name& name, bool was_subscriber);
+  void OnReplaced(const Name& name, const std::optional<Attributes>& subscriber);
   // The numbers of actors of `kind` on the members that can run them.
   std::map<std::string, size_t> Counts(const Kind& kind, size_t own) const;
   void Move(const Kind& kind, size_t own);

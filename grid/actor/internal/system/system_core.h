@@ -136,7 +136,8 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
                  Completion<absl::Status> completion) override;
 
   void RetireActor(const Name& name, uint64_t epoch, Completion<absl::Status> completion) override;
-  void ReplaceActor(const Name& name, uint64_t epoch, Completion<bool> completion) override;
+  void ReplaceActor(const Name& name, uint64_t epoch,
+                    Completion<std::optional<Attributes>> completion) override;
 
  private:
   class SessionProbe;

@@ -122,9 +122,11 @@ absl::Status SystemStop::Result() const {
   const uint64_t hooks =
       runtime_.counters[&ActorStats::stop_hooks_failed].load() - hooks_failed_before_;
   if (hooks > 0) {
-    result = absl::Status(result.ok() ? absl::StatusCode::kDataLoss : result.code(),
-                          absl::StrCat(result.message(), result.ok() ? "" : "; ", hooks,
-                                       " stop hooks failed or were skipped: see the log"));
+    result =
+        absl::Status(result.ok() ? absl::StatusCode::kDataLoss : result.code(),
+                     absl::StrCat(result.message(), result.ok() ? "" : "; ", hooks,
+                                  " stop hooks failed or were skipped: see the log; the last was ",
+                                  runtime_.failed_stop_hook.Get()));
   }
   return result;
 }

@@ -79,9 +79,11 @@ TEST_F(SystemStopTest, ResultCountsOnlyTheLossesAndFailedHooksOfTheStop) {
   BeginDrain();
   runtime_->lost += 2;
   runtime_->counters[&ActorStats::stop_hooks_failed] += 3;
+  runtime_->failed_stop_hook.Set("a/b: no store");
   EXPECT_EQ(Finish(), absl::DataLossError(
                           "2 acknowledged messages were not handled: the lease was lost, or their "
-                          "mailbox was closed; 3 stop hooks failed or were skipped: see the log"));
+                          "mailbox was closed; 3 stop hooks failed or were skipped: see the log; "
+                          "the last was a/b: no store"));
 }
 
 }  // namespace
