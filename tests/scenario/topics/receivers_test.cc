@@ -21,6 +21,23 @@ namespace {
 
 using ::testing::HasSubstr;
 
+// Subscribes itself to `topic`, and counts the lines.
+class Follower : public Actor {
+ public:
+  Follower(std::string topic, int& handled) : topic_(std::move(topic)) {
+    On(kLine, [&handled](const std::string&, ActorContext&) {
+      ++handled;
+      return absl::OkStatus();
+    });
+  }
+  asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
+    co_return co_await context.Subscribe(topic_);
+  }
+
+ private:
+  const std::string topic_;
+};
+
 class ReceiversTest : public ::testing::Test {
  protected:
   static Selector Room() { return Selector::Under(*Path::Parse("room")); }
@@ -373,6 +390,24 @@ TEST_F(ReceiversTest, FailedStartCountsAsAwayOnlyAfterAFormerHolder) {
   const PublishReport report = Report(room);
   ASSERT_EQ(report.failed.size(), 1u);
   EXPECT_EQ(report.failed[0].target.name.text(), "room/moves/1");
+}
+
+TEST_F(ReceiversTest, PatternSubscriberThatComesAndGoesBetweenPublicationsStaysAReceiver) {
+  const ActorFactory watcher = [this] { return std::make_unique<Follower>("room/**", handled_); };
+  const Publisher room = client().Topic("room");
+  Start("app/watcher/1", watcher);
+  Publish(room);
+  Retire("app/watcher/1");
+  fleet_.PublishBy(room, "room");
+  fleet_.simulation.RunFor(seconds(1));
+  Start("app/watcher/1", watcher);
+  Retire("app/watcher/1");
+  fleet_.PublishBy(room, "room");
+  fleet_.simulation.RunFor(seconds(1));
+  Start("app/watcher/1", watcher);
+  fleet_.Finish();
+  EXPECT_EQ(fleet_.FirstError(), absl::OkStatus());
+  EXPECT_EQ(handled_, 3);
 }
 
 TEST_F(ReceiversTest, PublisherLogsTheErrorsThatNoResultHas) {

@@ -48,11 +48,12 @@ void Audience::StopListing() {
 Audience::Change Audience::Update(std::vector<CandidatePtr>& moving) {
   if (patterns_ != nullptr && patterns_version_ != patterns_->version()) UpdateMatches();
   const uint64_t version = to_->outbox().version();
-  const bool changed = version_ != version || !targets_;
+  const bool changed = version_ != version || !targets_ || outdated_;
   if (!changed && to_->routing().mode() == Routing::Mode::kAll) return Change::kNone;
   std::optional<std::vector<CandidatePtr>> selected = to_->Select(changed ? &moving : nullptr);
   if (!selected.has_value()) return Change::kIncomplete;
   version_ = version;
+  outdated_ = false;
   if (changed) UpdateDeclared();
   for (const auto& [name, target] : declared_) selected->push_back(target);
   selected->insert(selected->end(), matches_.selected.begin(), matches_.selected.end());

@@ -57,6 +57,8 @@ class Audience {
 
   // Updates targets(). With kRelisted, `moving` gets the subscribers that are closed but may return.
   Change Update(std::vector<CandidatePtr>& moving);
+  // Makes the next Update report kRelisted, even if the lists are the same again by then.
+  void Outdate() { outdated_ = true; }
   // Releases the targets until the next Update.
   void Reset();
 
@@ -77,6 +79,7 @@ class Audience {
   std::map<Name, CandidatePtr> declared_;
   PatternMatch matches_;
   uint64_t version_ = 0, patterns_version_ = 0;
+  bool outdated_ = false;
 };
 
 }  // namespace grid::internal

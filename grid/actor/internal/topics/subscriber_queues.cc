@@ -342,6 +342,8 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
   if (to_group) next = StandIn(subscriber, /*present=*/false);
   if (next == nullptr || next == gone) return false;
   if (!to_group) subscriber.presence.OnLeft();
+  // The new holder may end before the next publication, which would then find the same matches.
+  if (!to_group && subscriber.target->pattern != nullptr) audience_.Outdate();
   if (!to_group && !subscriber.presence.unsubscribed()) next->presence.OnInherited();
   const bool may_hold = !to_group && !subscriber.presence.overtaken();
   if (subscriber.presence.ended() && !may_hold) {
