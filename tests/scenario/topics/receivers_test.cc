@@ -261,6 +261,16 @@ TEST_F(ReceiversTest, AwaySubscriberIsAwaitedOnceAndReportedUntilTheDeadline) {
   EXPECT_EQ(Publish(room).status, absl::OkStatus());
 }
 
+TEST_F(ReceiversTest, PublicationsShareTheErrorOfAnAwaySubscriber) {
+  Start("room/moves/1", Counts());
+  const Publisher room = client().Topic("room");
+  Publish(room);
+  Retire("room/moves/1");
+  const PublishReport first = Report(room), second = Report(room);
+  EXPECT_EQ(static_cast<const void*>(first.failed.at(0).status.message().data()),
+            static_cast<const void*>(second.failed.at(0).status.message().data()));
+}
+
 TEST_F(ReceiversTest, QuietPublisherKnowsWhyANameHasGoneAfterItsMemberHasGoneToo) {
   Start("room/moves/1", Counts());
   const ActorHandle leaves = Start("room/leaves/1", Counts());

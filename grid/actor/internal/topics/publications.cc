@@ -31,11 +31,12 @@ void TopicItem::Complete(RecipientsContext* context) {
   }
   PublishReport report{.publication = *message.publication, .reached = {}};
   report.reached.reserve(audience->size());
-  std::sort(exceptions.begin(), exceptions.end(),
-            [](const auto& a, const auto& b) { return a.index < b.index; });
-  auto exception = exceptions.begin();
-  for (size_t i = 0; i < audience->size() || exception != exceptions.end(); ++i) {
-    if (i < audience->size() && (exception == exceptions.end() || exception->index != i)) {
+  // Free the exceptions with this call, because the message may stay queued for a long time.
+  std::vector<Exception> sorted = std::exchange(exceptions, {});
+  std::ranges::sort(sorted, {}, &Exception::index);
+  auto exception = sorted.begin();
+  for (size_t i = 0; i < audience->size() || exception != sorted.end(); ++i) {
+    if (i < audience->size() && (exception == sorted.end() || exception->index != i)) {
       report.reached.push_back((*audience)[i]->target);
       continue;
     }
@@ -193,7 +194,7 @@ void Publications::LeaveWindow(const TopicItem& item) {
 void Publications::Retire(Finished& completed) {
   if (completed.size() <= 1) return;
   for (TopicItemPtr& item : completed) {
-    const bool small = item->bytes <= kMaxRetiredBytes && item->exceptions.empty();
+    const bool small = item->bytes <= kMaxRetiredBytes;
     if (small && retired_.size() < options_.max_under_way) retired_.push_back(std::move(item));
   }
 }

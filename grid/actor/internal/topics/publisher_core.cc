@@ -47,15 +47,6 @@ absl::Status TooSlow(const char* why) {
   return WithDelivery(absl::ResourceExhaustedError(why), Delivery::kRejected);
 }
 
-absl::Status AbsentError(const Target& target, bool queued) {
-  const char* const fate = queued ? "the message is queued for it, and arrives if it returns"
-                                  : "it misses the message, because its queue has reached "
-                                    "PublisherOptions::max_behind or max_queue_bytes";
-  return WithDelivery(absl::UnavailableError(absl::StrCat(
-                          target.ToString(), " is away, or its member does not respond; ", fate)),
-                      queued ? Delivery::kMaybeExecuted : Delivery::kNotSent);
-}
-
 // Whether a stop should wait for a publication in its queue that has left the window, up to the
 // number `through`.
 bool DelaysStop(TopicSubscriber& subscriber, uint64_t through, const RecipientsCore& to) {
@@ -439,7 +430,7 @@ void PublisherCore::SpreadTo(const SubscriberPtr& subscriber, TopicItem& item, u
     pending.reported = !fits || (standing != Standing::kAway && !pending.absent);
     stats_.missed += !fits;
     stats_.failed += pending.reported && receives;
-    if (pending.reported) outcome = AbsentError(subscriber->target->target, /*queued=*/fits);
+    if (pending.reported) outcome = subscriber->AbsentError(/*queued=*/fits);
     if (!pending.reported) WakeAt(Now() + kHealthCheck);
   }
   if (pending.reported && (kept || !receives || !outcome.ok()))
@@ -477,7 +468,7 @@ void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
       Miss(*subscriber, i--);
     } else {
       publications_.Report(queue.OnReported(i), subscriber->target,
-                           AbsentError(subscriber->target->target, /*queued=*/true));
+                           subscriber->AbsentError(/*queued=*/true));
     }
   }
   MarkReady(subscriber);
@@ -486,7 +477,7 @@ void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
 void PublisherCore::Miss(TopicSubscriber& subscriber, size_t index) {
   QueuedItem pending = subscriber.queue.Take(index);
   pending.kept = true;  // so that it counts as missed
-  const absl::Status why = AbsentError(subscriber.target->target, /*queued=*/false);
+  const absl::Status why = subscriber.AbsentError(/*queued=*/false);
   RecordOutcome(pending, subscriber.target,
                 pending.maybe_executed ? WithDelivery(why, Delivery::kMaybeExecuted) : why);
   if (index == 0) BeginNext(subscriber);

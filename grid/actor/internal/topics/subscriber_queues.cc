@@ -55,6 +55,7 @@ void PublisherCore::FollowReregistration(const CandidatePtr& target) {
       continue;
     }
     former.target = target;
+    former.absent_errors = {};
     former.presence.OnReregistered();
     auto node = subscribers_.extract(at);
     node.key() = key;

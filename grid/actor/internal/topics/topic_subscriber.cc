@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
+#include "absl/strings/str_cat.h"
 #include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/send/delivery_order.h"
 #include "handlers/delivery.h"
@@ -65,6 +66,19 @@ absl::Status TopicSubscriber::Error(const absl::Status& why, Delivery delivery) 
   Attempts failed;
   failed.Failed(delivery);
   return failed.Error(why, &target->target);
+}
+
+const absl::Status& TopicSubscriber::AbsentError(bool queued) {
+  absl::Status& error = absent_errors[queued ? 1 : 0];
+  if (!error.ok()) return error;
+  const char* const fate = queued ? "the message is queued for it, and arrives if it returns"
+                                  : "it misses the message, because its queue has reached "
+                                    "PublisherOptions::max_behind or max_queue_bytes";
+  const std::string text =
+      absl::StrCat(target->target.ToString(), " is away, or its member does not respond; ", fate);
+  error = WithDelivery(absl::UnavailableError(text),
+                       queued ? Delivery::kMaybeExecuted : Delivery::kNotSent);
+  return error;
 }
 
 // A member that is down after the beginning of its stop has usually left, and the actor is about to

@@ -3,6 +3,7 @@
 #ifndef GRID_GRID_ACTOR_INTERNAL_TOPICS_TOPIC_SUBSCRIBER_H_
 #define GRID_GRID_ACTOR_INTERNAL_TOPICS_TOPIC_SUBSCRIBER_H_
 
+#include <array>
 #include <atomic>
 #include <memory>
 #include <optional>
@@ -104,6 +105,8 @@ struct TopicSubscriber {
   Standing StandingAt(TimePoint now, const CallPolicy& policy, const Departure& departure) const;
   // The error of one of its messages for the caller, with `delivery` as the worst class so far.
   absl::Status Error(const absl::Status& why, Delivery delivery) const;
+  // The error of a message that does not wait for it any more. All such messages share one text.
+  const absl::Status& AbsentError(bool queued);
   // For an actor of Kind::subscriptions: notes from when on its member counts as failed.
   void CheckHost(TimePoint now);
 
@@ -139,6 +142,7 @@ struct TopicSubscriber {
   uint64_t first = 0;                            // the number of its first message; 0: it is unused
   std::shared_ptr<RecipientsCore> by_name = {};  // set for an actor of Kind::subscriptions
   BacklogShare share = {};                       // see FitsAcrossTopics
+  std::array<absl::Status, 2> absent_errors = {};  // see AbsentError; OK until first used
 };
 using SubscriberPtr = std::shared_ptr<TopicSubscriber>;
 using Subscribers = absl::InlinedVector<SubscriberPtr, 2>;
