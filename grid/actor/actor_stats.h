@@ -88,6 +88,8 @@ struct ActorStats {
   std::map<std::string, uint64_t> stuck_by_name = {};
   uint64_t revivals_waiting = 0;  // gauge: actors that Kind::revive has yet to start again
   uint64_t skipped_type = 0;      // publications that a subscriber of another type has skipped
+  // Queued messages that were reported as OK and never arrived, once for each subscriber.
+  uint64_t publications_lost = 0;
 };
 
 // The starts and stops of the kinds that a member hosts.

@@ -22,7 +22,8 @@ absl::Status PublisherOptions::Check() const {
 
 absl::Status PublishReport::status() const {
   if (failed.empty()) return absl::OkStatus();
-  Delivery worst = reached.empty() ? Delivery::kNotSent : Delivery::kExecuted;
+  Delivery worst = queued.empty() ? Delivery::kNotSent : Delivery::kMaybeExecuted;
+  if (!reached.empty()) worst = Delivery::kExecuted;
   for (const Failure& failure : failed) worst = std::max(worst, DeliveryOf(failure.status));
   const absl::Status& first = failed.front().status;
   return WithDelivery(

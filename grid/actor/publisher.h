@@ -40,9 +40,10 @@
 // A subscriber that is away, as when its member restarts, delays no other. Up to `max_behind` messages
 // wait for the next holder of its name, until the policy's deadline. Their results wait for
 // CallPolicy::hand_over, or 1 s if its member has failed, and then list it as failed with kUnavailable.
+// A publication from OnStart or a stop hook does not wait for it (PublishReport::queued).
 //
 // Node::Stop, also of a client, waits for the publications that have completed and are still queued.
-// It fails with kDataLoss if one does not arrive at a subscriber that was reported as reached.
+// It fails with kDataLoss if one does not arrive at a subscriber that was reported as reached or queued.
 // The same holds for all earlier publications to the node's own subscribers.
 //
 // Copies are the same publisher. Publications in flight continue after the last copy is destroyed.
@@ -120,9 +121,12 @@ struct PublishReport {
   Publication publication;
   std::vector<Target> reached;  // at the policy's acknowledgement level
   std::vector<Failure> failed = {};
+  // Only for a publication from OnStart or a stop hook: the subscribers that are away. The message is
+  // queued for them. If it never arrives, it is logged and counted in ActorStats::publications_lost.
+  std::vector<Target> queued = {};
 
   // The number of subscribers that the message was addressed to.
-  size_t meant() const { return reached.size() + failed.size(); }
+  size_t meant() const { return reached.size() + failed.size() + queued.size(); }
   // OK if no subscriber has failed, also if there is none. Otherwise the first error, with the
   // number of failures in its text, and the worst delivery class: kExecuted if any subscriber was
   // reached.

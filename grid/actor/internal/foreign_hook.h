@@ -1,4 +1,5 @@
-// For a stop hook whose code runs on a thread of a language binding, and not on its actor's strand.
+// Tells a publisher that its caller is an actor's OnStart or stop hook. The actor's cell marks the code on
+// its strand, and a language binding marks the code on its own threads.
 #ifndef GRID_GRID_ACTOR_INTERNAL_FOREIGN_HOOK_H_
 #define GRID_GRID_ACTOR_INTERNAL_FOREIGN_HOOK_H_
 
@@ -8,8 +9,10 @@
 
 namespace grid::internal {
 
-// Runs `function`, whose publications count as those of the hook of the actor with this epoch. 0 is no actor.
+// Runs `function`, whose publications count as those of a hook of the actor with this epoch. 0 is no actor.
 void RunAsStopHook(uint64_t epoch, absl::FunctionRef<void()> function);
+// The epoch of the actor whose hook is the caller, or 0.
+uint64_t CallingHook();
 
 }  // namespace grid::internal
 

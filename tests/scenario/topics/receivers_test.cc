@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <boost/asio/co_spawn.hpp>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -610,6 +612,99 @@ TEST_F(ReceiversTest, StopHookDoesNotWaitForItsOwnActor) {
   Retire("app/user/moves");
   EXPECT_EQ(results, std::vector<absl::Status>(2));
   EXPECT_EQ(handled_, 2);
+  fleet_.simulation.RunFor(seconds(70));
+  EXPECT_EQ(fleet_.simulation.actors(kHost).Stats().publications_lost, 0u);
+}
+
+// Runs `start` in OnStart, and `stop` in its stop hook.
+class Hooks final : public Actor {
+ public:
+  using Hook = std::function<asio::awaitable<absl::Status>(ActorContext&)>;
+  Hooks(Hook start, Hook stop) : start_(std::move(start)) { BeforeStop(std::move(stop)); }
+  asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
+    return start_ != nullptr ? start_(context) : Actor::OnStart(context);
+  }
+
+ private:
+  const Hook start_;
+};
+
+// The publisher of kOtherHost knows "room/moves/1", which is away, and "room/steady/1".
+class HookPublicationsTest : public ReceiversTest {
+ protected:
+  HookPublicationsTest() {
+    Start("room/moves/1", Counts());
+    Start("room/steady/1", Hears(kLine, [](const std::string&) {}));
+    Publish(room_);
+    Retire("room/moves/1");
+  }
+  asio::awaitable<absl::Status> Greet() {
+    const std::string line = "0";
+    const absl::StatusOr<PublishReport> report = co_await room_.Publish(kLine, line);
+    reports_.push_back(report.value());
+    co_return report->status();
+  }
+  ActorHandle StartGuest(const Hooks::Hook& start, const Hooks::Hook& stop = nullptr) {
+    return Start("app/guest/1", [=] { return std::make_unique<Hooks>(start, stop); }, kOtherHost);
+  }
+
+  const Publisher room_ = fleet_.simulation.actors(kOtherHost).Topic("room");
+  const Hooks::Hook greet_ = [this](ActorContext&) { return Greet(); };
+  std::vector<PublishReport> reports_;
+};
+
+TEST_F(HookPublicationsTest, HooksOnlyQueueForAnAwaySubscriber) {
+  const auto in_own_work = [this](ActorContext& context) {
+    return asio::co_spawn(context.executor(), Greet(), asio::use_awaitable);
+  };
+  StartGuest(greet_, in_own_work).Stop(StopMode::kAfterQueue, asio::detached);
+  fleet_.simulation.RunFor(seconds(1));
+  ASSERT_EQ(reports_.size(), 2u);
+  for (const PublishReport& report : reports_) {
+    EXPECT_EQ(report.status(), absl::OkStatus());
+    EXPECT_EQ(report.meant(), 2u);
+    EXPECT_EQ(report.reached.at(0).name.text(), "room/steady/1");
+    EXPECT_EQ(report.queued.at(0).name.text(), "room/moves/1");
+  }
+  Start("room/moves/1", Counts());
+  EXPECT_EQ(handled_, 3);
+  EXPECT_EQ(fleet_.simulation.actors(kOtherHost).Stats().publications_lost, 0u);
+}
+
+TEST_F(HookPublicationsTest, MessageThatNeverArrivesIsLoggedAndCounted) {
+  StartGuest(greet_);
+  fleet_.simulation.RunFor(seconds(70));
+  EXPECT_EQ(fleet_.simulation.actors(kOtherHost).Stats().publications_lost, 1u);
+  EXPECT_EQ(fleet_.simulation.cluster().log(kOtherHost).Count("a queued publication"), 1u);
+}
+
+TEST_F(HookPublicationsTest, StopReportsAFarewellThatDoesNotArrive) {
+  StartGuest(nullptr, greet_);
+  std::optional<absl::Status> stopped;
+  fleet_.simulation.BeginStop(kOtherHost,
+                              [&](const absl::Status& status, Duration) { stopped = status; });
+  ASSERT_TRUE(fleet_.simulation.RunUntil([&] { return stopped.has_value(); }, seconds(60)));
+  EXPECT_EQ(stopped->code(), absl::StatusCode::kDataLoss);
+  EXPECT_EQ(stopped->message(), "1 published messages were reported as OK, but were not delivered");
+}
+
+TEST_F(HookPublicationsTest, WorkThatOutlastsOnStartWaitsForAnAwaySubscriber) {
+  const auto later = [this]() -> asio::awaitable<void> {
+    (void)co_await Sleep(milliseconds(100));
+    (void)co_await Greet();
+  };
+  const auto spawn = [&](ActorContext& context) -> asio::awaitable<absl::Status> {
+    asio::co_spawn(context.executor(), later, asio::detached);
+    co_return absl::OkStatus();
+  };
+  const Line* after_start = nullptr;
+  fleet_.simulation.actors(kOtherHost)
+      .Start(
+          *Name::Parse("app/guest/1"), [&] { return std::make_unique<Hooks>(spawn, nullptr); }, {},
+          [&](const auto&) { after_start = &fleet_.PublishBy(room_, "room"); });
+  fleet_.simulation.RunFor(seconds(15));
+  EXPECT_EQ(reports_.at(0).status().code(), absl::StatusCode::kUnavailable);
+  EXPECT_EQ(after_start->status.code(), absl::StatusCode::kUnavailable);
 }
 
 }  // namespace

@@ -13,6 +13,7 @@
 #define GRID_GRID_ACTOR_INTERNAL_HOST_ACTOR_CELL_H_
 
 #include <atomic>
+#include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/io_context.hpp>
@@ -118,9 +119,12 @@ class ActorCell final : public ResidentBox {
   const boost::asio::strand<boost::asio::io_context::executor_type>& executor() const {
     return strand_;
   }
+  // The strand, for OnStart and the stop hook. On it, CallingHook names this actor while runs_hook.
+  asio::any_io_executor HookExecutor();
 
   // For ActorContext and CoroutineActor, on the strand.
 
+  bool runs_hook() const { return launching_ || (finished_ && !lanes_.empty()); }
   absl::StatusOr<ActorTimer> AddTimer(std::chrono::milliseconds step, ActorTimers::Repeat repeat,
                                       ActorTimers::Function function);
   bool CancelTimer(ActorTimer timer);

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/foreign_hook.h"
 #include "grid/actor/internal/host/actor_cell.h"
 #include "handlers/internal/user_code.h"
 
@@ -97,8 +98,6 @@ void ActorCell::RunStopHook() {
     if (waited) SkipStopHook();
     return;
   }
-  if (may_return())
-    runtime_->hook_permits->OnBegun(this, [this] { return RunsHere() ? epoch() : 0; });
   const Lane lane = NewLane();
   // Without a limit, two hooks that call each other's actors would hold both names.
   const TimePoint end = runtime_->clock->Now() + options_.stop_timeout;
@@ -115,9 +114,9 @@ void ActorCell::RunStopHook() {
       status = absl::DeadlineExceededError(absl::StrCat(
           "the limit ActorOptions::stop_timeout is ", self->options_.stop_timeout.count(), " ms"));
     }
-    self->OnStopHookEnd(status);
+    RunAsStopHook(0, [&] { self->OnStopHookEnd(status); });
   };
-  asio::co_spawn(strand_, AwaitStopHook(),
+  asio::co_spawn(HookExecutor(), AwaitStopHook(),
                  asio::bind_cancellation_slot(lane->slot(), std::move(ended)));
 }
 

@@ -4,16 +4,9 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "absl/cleanup/cleanup.h"
-#include "grid/actor/internal/foreign_hook.h"
 #include "grid/base/if_alive.h"
 
 namespace grid::internal {
-namespace {
-
-thread_local uint64_t foreign_hook = 0;
-
-}  // namespace
 
 void HookPermits::Acquire(Request request) {
   std::unique_lock lock(mutex_);
@@ -25,38 +18,13 @@ void HookPermits::Release(const void* owner) {
   std::unique_lock lock(mutex_);
   if (extra_owners_.extract(owner).empty()) --used_;
   ++released_;
-  running_.erase(owner);
-  any_runs_ = !running_.empty();
   Grant(lock);
-}
-
-void HookPermits::OnBegun(const void* owner, std::function<uint64_t()> epoch_here) {
-  const std::lock_guard lock(mutex_);
-  running_.emplace(owner, std::move(epoch_here));
-  any_runs_ = true;
-}
-
-void RunAsStopHook(uint64_t epoch, absl::FunctionRef<void()> function) {
-  foreign_hook = epoch;
-  const absl::Cleanup reset = [] { foreign_hook = 0; };
-  function();
-}
-
-uint64_t HookPermits::CallingHook() {
-  if (!any_runs_.load(std::memory_order_relaxed)) return 0;
-  if (foreign_hook != 0) return foreign_hook;
-  const std::lock_guard lock(mutex_);
-  for (const auto& [owner, epoch_here] : running_) {
-    if (const uint64_t epoch = epoch_here()) return epoch;
-  }
-  return 0;
 }
 
 void HookPermits::Clear() {
   std::array<Queue, kRanks> dropped;  // destroyed without the lock
   std::lock_guard lock(mutex_);
   dropped.swap(queues_);
-  running_.clear();
 }
 
 void HookPermits::Enqueue(Request request) {

@@ -14,12 +14,10 @@
 
 #include <algorithm>
 #include <array>
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -52,11 +50,6 @@ class HookPermits final : public std::enable_shared_from_this<HookPermits> {
   void set_limit(size_t limit) { limit_ = std::max<size_t>(limit, 1); }
   void Acquire(Request request);
   void Release(const void* owner);
-  // The hook of `owner` runs from now until its Release. `epoch_here` returns the actor's epoch if the caller
-  // is inside that hook, and otherwise 0.
-  void OnBegun(const void* owner, std::function<uint64_t()> epoch_here);
-  // The epoch of the actor whose hook is the caller, or 0.
-  uint64_t CallingHook();
   // Drops the requests that wait.
   void Clear();
 
@@ -76,9 +69,7 @@ class HookPermits final : public std::enable_shared_from_this<HookPermits> {
 
   const std::shared_ptr<Alarms> alarms_;
   size_t limit_ = ActorLimits().max_stop_hooks;
-  std::atomic<bool> any_runs_{false};
   std::mutex mutex_;  // guards the rest
-  std::map<const void*, std::function<uint64_t()>> running_;
   size_t used_ = 0;  // regular permits
   size_t extra_limit_ = 0;
   std::multiset<const void*> extra_owners_;

@@ -30,7 +30,6 @@ RecipientsContext::RecipientsContext(RecipientsContextOptions options)
     : io_(*options.io),
       clock_(options.clock != nullptr ? std::move(options.clock) : RealClock()),
       log_(std::move(options.log)),
-      calling_hook_(std::move(options.calling_hook)),
       limits_(options.limits),
       letters_(options.post->letters()),
       alarms_(std::make_shared<Alarms>(io_, clock_)),

@@ -55,7 +55,6 @@ struct RecipientsContextOptions {
   ActorLimits limits = {};
   uint64_t seed = 0;  // of routing, pauses and call ids; 0: from the system
   std::shared_ptr<LogSink> log = NullLog();
-  std::function<uint64_t()> calling_hook = [] { return 0; };  // as in HookPermits
 };
 
 // The unfinished publications of one publisher, for the subscribers on its own node.
@@ -106,8 +105,6 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   LogSink& log() const { return *log_; }
   FailureLogLimit& log_limit() { return log_limit_; }
   const std::string& self() const { return letters_->self(); }
-
-  uint64_t CallingHook() const { return calling_hook_(); }
 
   // For calls and publishers: not 0, and another one each time, also in another process.
   uint64_t NextNumber();
@@ -178,7 +175,6 @@ class RecipientsContext final : public std::enable_shared_from_this<RecipientsCo
   boost::asio::io_context& io_;
   const std::shared_ptr<Clock> clock_;
   const std::shared_ptr<LogSink> log_;
-  const std::function<uint64_t()> calling_hook_;
   FailureLogLimit log_limit_;
   const ActorLimits limits_;
   const std::shared_ptr<const LocalLetters> letters_;

@@ -40,10 +40,10 @@ void TopicItem::Complete(RecipientsContext* context) {
       report.reached.push_back((*audience)[i]->target);
       continue;
     }
-    const auto& [index, target, status] = *exception++;
+    const auto& [index, only_queued, target, status] = *exception++;
     if (target == nullptr) continue;
     if (status.ok()) {
-      report.reached.push_back(target->target);
+      (only_queued ? report.queued : report.reached).push_back(target->target);
     } else {
       report.failed.push_back({.target = target->target, .status = status});
     }
@@ -155,13 +155,13 @@ void Publications::OfferToPass(TopicItem& item) {
 }
 
 void Publications::Report(const QueuedItem& pending, const CandidatePtr& target,
-                          const absl::Status& status) {
+                          const absl::Status& status, bool only_queued) {
   GRID_INVARIANT(!pending.reported && pending.item->awaited > 0);
-  if (target != nullptr) ++(status.ok() ? stats_.reached : stats_.failed);
+  if (target != nullptr && !only_queued) ++(status.ok() ? stats_.reached : stats_.failed);
   TopicItem& item = *pending.item;
-  if (!status.ok() || pending.index == TopicItem::kUnlisted ||
+  if (!status.ok() || only_queued || pending.index == TopicItem::kUnlisted ||
       target != (*item.audience)[pending.index]) {
-    item.exceptions.push_back({pending.index, target, status});
+    item.exceptions.push_back({pending.index, only_queued, target, status});
   }
   Pass(pending);
   if (--item.awaited == 0) finished_.push_back(item.self);

@@ -28,7 +28,8 @@ struct TopicItem {
   static constexpr uint32_t kUnlisted = UINT32_MAX;
   // A subscriber that was not simply reached.
   struct Exception {
-    size_t index;         // in `audience`, or kUnlisted
+    uint32_t index;       // in `audience`, or kUnlisted
+    bool only_queued;     // see PublishReport::queued
     CandidatePtr target;  // that has taken its place; null: it has unsubscribed
     absl::Status status;
   };
@@ -59,10 +60,7 @@ struct TopicItem {
   std::shared_ptr<TopicItem> self;
   uint32_t holding = 0;  // of `awaited`, the ones that keep it in the window
   uint32_t budgeted_attempt = 0;
-  // The epoch of the moving actor whose stop hook has published it, or 0; and whether that actor would
-  // receive it.
-  uint64_t hook = 0;
-  bool returns_to_hook = false;
+  uint64_t hook = 0;  // the epoch of the actor whose OnStart or stop hook has published it
 };
 using TopicItemPtr = std::shared_ptr<TopicItem>;
 
@@ -76,7 +74,7 @@ struct QueuedItem {
   bool passed : 1 = false;    // it does not count in TopicItem::holding
   bool kept : 1 = false;      // for a subscriber that has vanished
   bool absent : 1 = false;    // it counts in TopicItem::absent
-  bool promised : 1 = false;  // reported as reached: Stop reports its loss
+  bool promised : 1 = false;  // reported as OK: Stop reports its loss
   uint64_t call = 0;          // see EncodedMessage::call
 };
 
@@ -128,7 +126,8 @@ class Publications {
   }
   void MarkAbsent(const QueuedItem& pending);
   // Its publication stops waiting for it. `target` is null if the subscriber has unsubscribed.
-  void Report(const QueuedItem& pending, const CandidatePtr& target, const absl::Status& status);
+  void Report(const QueuedItem& pending, const CandidatePtr& target, const absl::Status& status,
+              bool only_queued = false);
   // Removes one queue's reference to `item`, which may destroy it. Drop also counts it as missed.
   void Release(TopicItem& item);
   void Drop(TopicItem& item);

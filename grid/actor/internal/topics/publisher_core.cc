@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/foreign_hook.h"
 #include "grid/actor/internal/rejections.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/invariant.h"
@@ -45,6 +46,12 @@ PublisherOptions ForRouting(PublisherOptions options, const RecipientsCore* to) 
 
 absl::Status TooSlow(const char* why) {
   return WithDelivery(absl::ResourceExhaustedError(why), Delivery::kRejected);
+}
+
+// Whether `item` is only queued for a subscriber with this standing. A hook must not wait for an absent
+// subscriber, because that one may be waiting for the hook.
+bool IsOnlyQueued(const TopicItem& item, Standing standing) {
+  return item.hook != 0 && (standing == Standing::kAway || standing == Standing::kOverdue);
 }
 
 // Whether a stop should wait for a publication in its queue that has left the window, up to the
@@ -183,7 +190,7 @@ void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_rep
   item->on_absent = std::move(on_absent);
   item->refused = Check(item->message);
   if (!item->refused.ok()) return item->Complete(context_);
-  item->hook = context_->CallingHook();
+  item->hook = CallingHook();
   Lock lock(mutex_);
   item->refused =
       carrier_ != nullptr ? publications_.Add(item, addressed_.size()) : SystemStoppedError();
@@ -198,7 +205,8 @@ void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_rep
   }
   // Another thread may be in Pump, and the queue is only for those beyond the window.
   Admit();
-  Pump(lock);
+  if (item->hook == 0) return Pump(lock);
+  RunAsStopHook(0, [&] { Pump(lock); });  // the completions of other publications are no hooks
 }
 
 void PublisherCore::Pump(Lock& lock) {
@@ -413,7 +421,7 @@ void PublisherCore::SpreadTo(const SubscriberPtr& subscriber, TopicItem& item, u
   const bool kept = index == TopicItem::kUnlisted, receives = standing != Standing::kExcused;
   QueuedItem pending{.item = &item, .index = index};
   absl::Status outcome;
-  bool fits = true;
+  bool fits = true, only_queued = false;
   if (!waits_for_slow_) {
     outcome = ApplySlowRule(*subscriber, item);
     fits = outcome.ok();
@@ -427,15 +435,26 @@ void PublisherCore::SpreadTo(const SubscriberPtr& subscriber, TopicItem& item, u
     fits = (item.patient && receives) ||
            (!subscriber->queue.IsFull(item, options_) &&
             subscriber->FitsAcrossTopics(&item, options_, publications_));
-    pending.reported = !fits || (standing != Standing::kAway && !pending.absent);
+    only_queued = fits && IsOnlyQueued(item, standing);
+    pending.promised = only_queued && IsPromised(item, *subscriber);
+    pending.reported = !fits || only_queued || (standing != Standing::kAway && !pending.absent);
     stats_.missed += !fits;
-    stats_.failed += pending.reported && receives;
-    if (pending.reported) outcome = subscriber->AbsentError(/*queued=*/fits);
+    if (pending.reported && receives && !only_queued) {
+      ++stats_.failed;
+      outcome = subscriber->AbsentError(/*queued=*/fits);
+    }
     if (!pending.reported) WakeAt(Now() + kHealthCheck);
   }
-  if (pending.reported && (kept || !receives || !outcome.ok()))
-    item.exceptions.push_back({index, receives ? subscriber->target : nullptr, std::move(outcome)});
+  if (pending.reported && (kept || !receives || only_queued || !outcome.ok())) {
+    item.exceptions.push_back(
+        {index, only_queued, receives ? subscriber->target : nullptr, std::move(outcome)});
+  }
   if (fits) Enqueue(subscriber, publications_.Hold(pending), kept);
+}
+
+// An actor that never returns does not miss its own farewell, but a job must reach some worker.
+bool PublisherCore::IsPromised(const TopicItem& item, const TopicSubscriber& subscriber) const {
+  return item.hook != subscriber.target->mailbox || audience_.InGroup(*subscriber.target);
 }
 
 void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
@@ -443,21 +462,18 @@ void PublisherCore::StopWaitingFor(const SubscriberPtr& subscriber) {
   const Standing of_kept = subscriber->StandingAt(Now(), to_->policy(), DepartureOf(*subscriber)),
                  of_others = subscriber->StandingAt(Now(), to_->policy());
   for (size_t i = 0; i < queue.size(); ++i) {
-    Standing standing = queue[i].kept ? of_kept : of_others;
+    const Standing standing = queue[i].kept ? of_kept : of_others;
     if (queue[i].item == nullptr || queue[i].reported || standing == Standing::kPresent) continue;
-    // Let a stop hook go on, because its actor returns only afterwards, and so may others that wait for it.
-    TopicItem& item = *queue[i].item;
-    if (item.hook != 0 && item.hook == subscriber->target->mailbox) {
-      item.returns_to_hook = true;
-      standing = Standing::kExcused;
-    }
-    if (item.returns_to_hook) standing = std::max(standing, Standing::kOverdue);
+    const TopicItem& item = *queue[i].item;
     if (queue[i].kept || standing == Standing::kAway) publications_.Pass(queue.OnPassed(i));
     const bool unsent = i >= queue.sent() && !queue[i].maybe_executed;
     if (const SubscriberPtr other =
             unsent && !queue[i].kept ? StandIn(*subscriber, /*present=*/true) : nullptr) {
       Enqueue(other, queue.Take(i));
       if (i-- == 0) BeginNext(*subscriber);
+    } else if (IsOnlyQueued(item, standing)) {
+      publications_.Report(queue.OnReported(i, IsPromised(item, *subscriber)), subscriber->target,
+                           absl::OkStatus(), /*only_queued=*/true);
     } else if (standing == Standing::kAway) {
       continue;
     } else if (standing != Standing::kOverdue) {
@@ -550,16 +566,17 @@ void PublisherCore::RecordOutcome(QueuedItem pending, const CandidatePtr& target
   } else if (pending.reported && target != nullptr) {
     ++(status.ok() ? stats_.reached : stats_.failed);
   }
-  if (pending.reported && !status.ok() && DeliveryOf(status) == Delivery::kExecuted) {
-    // Log the handler's error, because the publication has completed without it.
+  const bool executed = !status.ok() && DeliveryOf(status) == Delivery::kExecuted;
+  if ((pending.reported && executed) || (pending.promised && waits_for_slow_ && !status.ok())) {
+    // Log the error, because the publication has completed without it.
     unlocked_.push_back([to = to_, type = std::string(pending.item->message.type), status] {
       FailureLogger{to, type}.Log("a queued publication", status);
     });
   }
   // A message has arrived if its handler has failed, or if the subscriber has none for its type.
-  if (pending.promised && !status.ok() && DeliveryOf(status) != Delivery::kExecuted &&
-      !absl::IsUnimplemented(status)) {
+  if (pending.promised && !status.ok() && !executed && !absl::IsUnimplemented(status)) {
     ++context_->lost_publications();
+    ++context_->counters()[&ActorStats::publications_lost];
   }
   publications_.Release(*pending.item);
 }

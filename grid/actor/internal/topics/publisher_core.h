@@ -104,6 +104,8 @@ class PublisherCore final : public StoppingPublisher,
   // Queues `item` for one subscriber, or for another one of its group. `index`: as in QueuedItem.
   void SpreadTo(const SubscriberPtr& subscriber, TopicItem& item, uint32_t index,
                 Standing standing);
+  // Whether a hook's message counts as lost if it is queued for the subscriber, and never arrives.
+  bool IsPromised(const TopicItem& item, const TopicSubscriber& subscriber) const;
   // Publications stop waiting for a subscriber that is absent or has vanished, as far as its standing allows.
   void StopWaitingFor(const SubscriberPtr& subscriber);
   // Removes an unsent message from a queue that is too long.

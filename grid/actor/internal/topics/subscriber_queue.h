@@ -76,9 +76,10 @@ class SubscriberQueue {
     items_[index].promised = false;
   }
   // These three return the entry as it was, for Publications::Report, Pass and MarkAbsent.
-  QueuedItem OnReported(size_t index) {
+  QueuedItem OnReported(size_t index, bool promised = false) {
     const QueuedItem before = items_[index];
     items_[index].reported = true;
+    items_[index].promised = promised;
     return before;
   }
   QueuedItem OnPassed(size_t index) {
