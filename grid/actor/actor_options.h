@@ -99,8 +99,8 @@ inline constexpr char kMayReturn[] = "grid-may-return";
 // The name is about to be released. "true": a subscriber has ended on purpose. "false": the actor has
 // failed or moves.
 inline constexpr char kUnsubscribed[] = "grid-unsubscribed";
-// The name is never used again, so any orderly end of the actor unsubscribes it from its topic. The
-// actor outlives max_restarts.
+// The name is never used again, so any orderly end of the actor unsubscribes it from its topic, and
+// from those of ActorContext::Subscribe. The actor outlives max_restarts.
 inline constexpr char kSingleUseName[] = "grid-single-use-name";
 // The entry is no actor, but the marker of a Kind::Subscription. The value is the actor's name.
 inline constexpr char kSubscribedActor[] = "grid-subscribed-actor";

@@ -93,6 +93,13 @@ class ReceiversTest : public ::testing::Test {
                      Completion<absl::Status>([](const absl::Status&) {}));
     fleet_.simulation.RunFor(seconds(2));
   }
+  absl::Status StopMember(int node) {
+    std::optional<absl::Status> stopped;
+    fleet_.simulation.BeginStop(node,
+                                [&](const absl::Status& status, Duration) { stopped = status; });
+    fleet_.simulation.RunUntil([&] { return stopped.has_value(); }, seconds(60));
+    return stopped.value();
+  }
   const Line& Publish(const Publisher& publisher) {
     const Line& line = fleet_.PublishBy(publisher, "room");
     fleet_.Finish();
@@ -377,6 +384,22 @@ TEST_F(ReceiversTest, MessagesDuringAStopHookGoToAnImmediateSuccessor) {
   fleet_.simulation.RunFor(seconds(8));
   EXPECT_EQ(fleet_.FirstError(), absl::OkStatus());
   EXPECT_EQ(handled_, 6);
+}
+
+TEST_F(ReceiversTest, SubscriptionOfASingleUseActorLeavesWithItsMember) {
+  const ActorFactory link = [this] { return std::make_unique<Follower>("room", handled_); };
+  fleet_.simulation.actors(kHost).Start(*Name::Parse("app/link/1"), link,
+                                        {.attributes = {{kSingleUseName, "true"}}}, asio::detached);
+  Start("app/link/2", link, kOtherHost);
+  const Publisher room = client().Topic("room");
+  Publish(room);
+  EXPECT_EQ(handled_, 2);
+  EXPECT_EQ(StopMember(kHost), absl::OkStatus());
+  const Line& line = Publish(room);
+  EXPECT_EQ(line.status, absl::OkStatus());
+  EXPECT_LT(line.took, seconds(1));
+  EXPECT_EQ(StopMember(kOtherHost), absl::OkStatus());
+  EXPECT_THAT(std::string(Publish(room).status.message()), HasSubstr("kSingleUseName"));
 }
 
 TEST_F(ReceiversTest, CrashDuringAStopCountsAsAFailure) {
@@ -680,12 +703,9 @@ TEST_F(HookPublicationsTest, MessageThatNeverArrivesIsLoggedAndCounted) {
 
 TEST_F(HookPublicationsTest, StopReportsAFarewellThatDoesNotArrive) {
   StartGuest(nullptr, greet_);
-  std::optional<absl::Status> stopped;
-  fleet_.simulation.BeginStop(kOtherHost,
-                              [&](const absl::Status& status, Duration) { stopped = status; });
-  ASSERT_TRUE(fleet_.simulation.RunUntil([&] { return stopped.has_value(); }, seconds(60)));
-  EXPECT_EQ(stopped->code(), absl::StatusCode::kDataLoss);
-  EXPECT_EQ(stopped->message(), "1 published messages were reported as OK, but were not delivered");
+  const absl::Status stopped = StopMember(kOtherHost);
+  EXPECT_EQ(stopped.code(), absl::StatusCode::kDataLoss);
+  EXPECT_EQ(stopped.message(), "1 published messages were reported as OK, but were not delivered");
 }
 
 TEST_F(HookPublicationsTest, WorkThatOutlastsOnStartWaitsForAnAwaySubscriber) {

@@ -77,9 +77,9 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   // Resident::AwaitPublishers for a subscriber that Start has started.
   static void AwaitPublishers(const ActorHandle& subscriber, bool spends_credit,
                               Completion<absl::Status> completion);
-  // Holds the name of `box` until that has stopped.
+  // Holds the name of `box` until that has stopped. On the strand of `actor`.
   void Subscribe(const std::shared_ptr<SubscriptionBox>& box, std::string_view filter,
-                 const std::vector<std::string>& trusted_callers);
+                 const ActorCell& actor);
   const std::shared_ptr<RecipientsContext>& context() const { return context_; }
   TopicTable& publishers() { return publishers_; }
   ResidentList All(const Path& path = Path::Root()) const;

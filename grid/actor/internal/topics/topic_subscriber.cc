@@ -74,8 +74,10 @@ const absl::Status& TopicSubscriber::AbsentError(bool queued) {
   const char* const fate = queued ? "the message is queued for it, and arrives if it returns"
                                   : "it misses the message, because its queue has reached "
                                     "PublisherOptions::max_behind or max_queue_bytes";
-  const std::string text =
-      absl::StrCat(target->target.ToString(), " is away, or its member does not respond; ", fate);
+  const bool may_be_unmarked = !target->single_use && by_name == nullptr;
+  const std::string text = absl::StrCat(
+      target->target.ToString(), " is away, or its member does not respond; ", fate,
+      may_be_unmarked ? "; give an actor that never returns the attribute kSingleUseName" : "");
   error = WithDelivery(absl::UnavailableError(text),
                        queued ? Delivery::kMaybeExecuted : Delivery::kNotSent);
   return error;
