@@ -105,7 +105,8 @@ class Activation {
 
   // One actor is kept running on each member that hosts the Kind and matches the `with` attributes
   // of its placement, also as members join and leave. The actors are named as with Count, and any
-  // of them may run on any of these members.
+  // of them may run on any of these members. Publications do not wait for such an actor once it has gone,
+  // unless it has a stop hook, or its OnStart has loaded from a StateStore.
   static Activation EachMember() {
     Activation activation;
     activation.each_member_ = true;

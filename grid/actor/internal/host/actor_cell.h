@@ -131,6 +131,8 @@ class ActorCell final : public ResidentBox {
   // Logs an error that no caller receives, at a limited rate.
   void LogFailure(const char* event, const absl::Status& error);
   std::shared_ptr<ActorSubscriptions>& subscriptions() { return subscriptions_; }
+  bool stateless() const { return stateless_; }  // see kStateless
+  void SetStateless() { stateless_ = true; }
   bool has_stop_hook() const { return launched_ && actor_->stop_hook_ != nullptr; }
   // These two are for any thread, once the actor has stopped.
   // kDataLoss if the stop hook has failed or was skipped.
@@ -283,6 +285,7 @@ class ActorCell final : public ResidentBox {
   bool hook_waits_ : 1 = false;   // for its permit
   bool interrupted_ : 1 = false;  // a kill or an exception may have left the state half changed
   bool in_plain_handler_ : 1 = false;  // its response may resume a lane before it returns
+  bool stateless_ : 1 = false;
 
   std::atomic<Stopping> stopping_{Stopping::kNo};  // any thread; changed with the lock
 };

@@ -97,6 +97,8 @@ Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
       entry.attributes.contains(kMayReturn) || entry.attributes.contains(kMemberStops);
   if (const auto mark = entry.attributes.find(kUnsubscribed); mark != entry.attributes.end())
     candidate.unsubscribed = mark->second == "true";
+  if (const auto mark = entry.attributes.find(kStateless); mark != entry.attributes.end())
+    candidate.stateless = mark->second == "true";
   const bool drains = Drains(entry, self_);
   if (!candidate.may_return) candidate.drained = drains && !takes_draining_;
   if (candidate.draining.exchange(drains) != drains || added) Update(at);

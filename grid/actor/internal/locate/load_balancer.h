@@ -59,6 +59,9 @@ struct Candidate : Destination {
     return health == nullptr ? MemberHealth::kUp : health->load(std::memory_order_relaxed);
   }
 
+  // Whether publications need not wait for a later holder of its name.
+  bool ends_with_its_name() const { return single_use || stateless; }
+
   // The name decides, and of its holders the member. So keys stay with a name when it moves to
   // another member.
   std::pair<uint64_t, uint64_t> Score(std::string_view key) const;
@@ -73,6 +76,7 @@ struct Candidate : Destination {
   std::atomic<bool> draining{false};
   std::atomic<bool> may_return{false};    // it has kMayReturn or kMemberStops
   std::atomic<bool> drained{false};       // it was draining before it had either
+  std::atomic<bool> stateless{false};     // see kStateless
   std::optional<bool> unsubscribed = {};  // see kUnsubscribed
   bool closed = false;
   bool disconnected = false;             // see LoadBalancer::Lost

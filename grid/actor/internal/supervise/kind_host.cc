@@ -11,6 +11,7 @@
 #include "grid/actor/internal/host/letter_ledger.h"
 #include "grid/actor/internal/send/callee_starter.h"
 #include "grid/actor/internal/supervise/hosted_kinds.h"
+#include "grid/actor/internal/topic_filter.h"
 #include "grid/base/log_limit.h"
 #include "grid/base/totals.h"
 #include "grid/loop/alarms.h"
@@ -202,6 +203,7 @@ void KindHost::Core::Start(StartArguments arguments, Completion<StartAnswer> com
   ActorOptions options = kind->options;
   options.kind_version = kind->version;
   if (kind->revive) options.attributes[internal::kReviveMark] = internal::kMarkStarting;
+  if (kind->activation.each_member()) options.attributes[internal::kStateless] = "false";
   if (options.idle.count() == 0) options.idle = kind->activation.idle();
   for (const auto& [key, value] : VisibleParameters(arguments.parameters)) {
     options.attributes.insert_or_assign(kParameterPrefix + key, value);

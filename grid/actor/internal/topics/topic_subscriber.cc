@@ -46,7 +46,7 @@ Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy) co
   if (!IsAbsent()) return Standing::kPresent;
   if (by_name != nullptr || !HasStoppedHost()) return Standing::kOverdue;
   // Excuse a function whose member has stopped, because the list may lag behind that stop.
-  if (target->single_use) return Standing::kExcused;
+  if (target->ends_with_its_name()) return Standing::kExcused;
   return progress + policy.hand_over <= now ? Standing::kOverdue : Standing::kAway;
 }
 
@@ -57,7 +57,7 @@ Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy,
     return Standing::kExcused;
   if (!presence.ended() && !presence.disrupted() && !presence.stalled() && by_name == nullptr)
     return Standing::kPresent;
-  if (target->single_use && departure.at <= now) return Standing::kExcused;
+  if (target->ends_with_its_name() && departure.at <= now) return Standing::kExcused;
   const bool failed = by_name == nullptr && IsAbsent() && !HasStoppedHost();
   return failed || departure.at <= now - policy.hand_over ? Standing::kOverdue : Standing::kAway;
 }
@@ -74,7 +74,7 @@ const absl::Status& TopicSubscriber::AbsentError(bool queued) {
   const char* const fate = queued ? "the message is queued for it, and arrives if it returns"
                                   : "it misses the message, because its queue has reached "
                                     "PublisherOptions::max_behind or max_queue_bytes";
-  const bool may_be_unmarked = !target->single_use && by_name == nullptr;
+  const bool may_be_unmarked = !target->ends_with_its_name() && by_name == nullptr;
   const std::string text = absl::StrCat(
       target->target.ToString(), " is away, or its member does not respond; ", fate,
       may_be_unmarked ? "; give an actor that never returns the attribute kSingleUseName" : "");
