@@ -452,6 +452,8 @@ BatchSink SinkTo(std::shared_ptr<PublisherCore> to) {
         return absl::IsNotFound(one.status) && FateOf(one.status) == TargetFate::kEnded &&
                !to->ExpectsReturnOf(one.target, (*last)->reached);
       });
+      // A job that no group has done is published anew, and so waits for any worker.
+      if (to->grouped() && (*last)->meant() == 0) last->reset();
     }
     const auto slot = completion.cancellation_slot();
     StartPublishBatch(to, std::move(batch), *last, std::move(on_absent),

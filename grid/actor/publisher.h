@@ -19,7 +19,8 @@
 //
 // Delivery: OK means that each receiver has handled the message, without an error or exception. Any
 // other outcome is an error that names the receiver, and the others still get the message.
-// grid/docs/topics.md says which subscribers are receivers.
+// grid/docs/topics.md says which subscribers are receivers. A publication to groups needs one: without
+// any it waits for CallPolicy::hand_over, and then fails with kNotFound.
 //
 // Order: messages are numbered in the order in which one thread calls Publish, and each subscriber
 // gets them in the order of their numbers, even with retries. Many are in flight at a time, but a
@@ -175,8 +176,8 @@ class Publisher {
   // Completes with the report once each subscriber was reached or has failed after the policy's
   // retries. A subscriber that unsubscribes before it gets the message is left out. Publish itself
   // fails (not sent or rejected) only if no subscriber was contacted: with kResourceExhausted if
-  // the queue is full, with kInvalidArgument if the message can't be published, or with the
-  // directory's error.
+  // the queue is full, with kInvalidArgument if the message can't be published, with kNotFound if
+  // no group has a worker, or with the directory's error.
   //
   // A message that is refused, or cancelled while it is queued, gets no number. A message that
   // fails after it has left the queue does use a number, so that subscribers notice the gap. The

@@ -16,6 +16,7 @@
 #include "grid/actor/internal/system/system_core.h"
 #include "grid/actor/producer.h"
 #include "grid/sleep.h"
+#include "handlers/delivery.h"
 #include "tests/scenario/topics/fleet.h"
 
 namespace grid::fleet {
@@ -207,7 +208,7 @@ TEST_F(ReceiversTest, ProducerTakesNoHolderThatHasTheBatchForAReturningSubscribe
   EXPECT_EQ(handled_, 1);
 }
 
-TEST_F(ReceiversTest, ProducerRetriesABatchForAGroupOnlyWhileAWorkerIsExpected) {
+TEST_F(ReceiversTest, ProducerRetriesAJobUntilAWorkerHasDoneIt) {
   static constexpr MessageType<std::vector<int>> kItems{"items"};
   const auto retry = [](const BatchFailure&) { return ProducerDecision::RetryAfter(seconds(1)); };
   testing::Cluster& cluster = fleet_.simulation.cluster();
@@ -229,7 +230,10 @@ TEST_F(ReceiversTest, ProducerRetriesABatchForAGroupOnlyWhileAWorkerIsExpected) 
     fleet_.simulation.RunFor(seconds(10));
   };
   fail_and_stop(Start("room/workers/1", fails_at_0));
+  EXPECT_EQ(produced, std::nullopt);
+  const ActorHandle other = Start("room/others/1", Hears(kItems, [](const std::vector<int>&) {}));
   EXPECT_EQ(produced, absl::OkStatus());
+  other.Stop(StopMode::kAfterCurrent, asio::detached);
 
   const ActorHandle last = Start("room/workers/2", fails_at_0);
   Start("room/workers/3", fails_at_0, kOtherHost);
@@ -497,6 +501,82 @@ TEST_F(ReceiversTest, GroupAwaitsAnAwayWorkerOnceTheOthersHaveLeft) {
   EXPECT_EQ(fleet_.FirstError(), absl::OkStatus());
 }
 
+TEST_F(ReceiversTest, JobsWithoutAWorkerFailTogetherAfterTheHandOver) {
+  const Publisher jobs(client().To(Room(), Routing::OnePerNextSegment()));
+  for (int i = 0; i < 200; ++i) fleet_.PublishBy(jobs, "room");
+  fleet_.Finish();
+  for (const Line& line : fleet_.lines) {
+    ASSERT_EQ(line.status.code(), absl::StatusCode::kNotFound);
+    ASSERT_EQ(DeliveryOf(line.status), Delivery::kNotSent);
+    ASSERT_GT(line.took, seconds(9));
+    ASSERT_LT(line.took, seconds(11));
+  }
+  const Line& later = fleet_.PublishBy(jobs, "room");
+  fleet_.simulation.RunFor(seconds(5));
+  Start("room/workers/1", Counts());
+  EXPECT_EQ(fleet_.Finish(), Duration(0));
+  EXPECT_EQ(later.status, absl::OkStatus());
+  EXPECT_EQ(handled_, 1);
+}
+
+TEST_F(ReceiversTest, PolicySetsTheWaitForAWorker) {
+  const auto wait_of = [&](const CallPolicy& policy) {
+    const Line& line =
+        Publish(Publisher(client().To(Room(), Routing::OnePerNextSegment(), policy)));
+    EXPECT_EQ(line.status.code(), absl::StatusCode::kNotFound);
+    return line.took;
+  };
+  EXPECT_LT(wait_of({.hand_over = seconds(0)}), seconds(1));
+  EXPECT_LT(wait_of({.deadline = seconds(2)}), seconds(3));
+  EXPECT_GT(wait_of({.wait_for_holder = true}), seconds(55));
+}
+
+TEST_F(ReceiversTest, JobsOfAStoppedWorkerGoToTheNextOneOnceAndInOrder) {
+  std::vector<size_t> done;
+  const ActorFactory works = Hears(kLine, [&](const std::string& line) -> asio::awaitable<void> {
+    done.push_back(std::stoul(line));
+    (void)co_await Sleep(milliseconds(200));
+  });
+  const Publisher jobs(client().To(Room(), Routing::OnePerNextSegment()), {.max_under_way = 8});
+  const ActorHandle first = Start("room/workers/1", works);
+  for (int i = 0; i < 10; ++i) fleet_.PublishBy(jobs, "room");
+  fleet_.simulation.RunFor(milliseconds(700));
+  first.Stop(StopMode::kAfterCurrent, asio::detached);
+  fleet_.simulation.RunFor(seconds(3));
+  Start("room/workers/2", works, kOtherHost);
+  fleet_.Finish();
+  EXPECT_EQ(fleet_.FirstError(), absl::OkStatus());
+  EXPECT_THAT(done, ::testing::ElementsAre(0, 1, 2, 3, 4, 5, 6, 7, 8, 9));
+}
+
+TEST_F(ReceiversTest, JobWaitsWhileItsOnlyFunctionRestarts) {
+  const Publisher jobs(client().To(Room(), Routing::OnePerNextSegment()));
+  fleet_.Subscribe({.filters = {"room/workers"}});
+  fleet_.Finish();
+  Publish(jobs);
+  EXPECT_EQ(StopMember(kHost), absl::OkStatus());
+  const Line& line = fleet_.PublishBy(jobs, "room");
+  fleet_.simulation.RunFor(seconds(4));
+  EXPECT_EQ(line.completed, kNever);
+  const Listener& next = fleet_.Subscribe({.filters = {"room/workers"}, .node = kOtherHost});
+  fleet_.Finish();
+  EXPECT_EQ(line.status, absl::OkStatus());
+  EXPECT_EQ(next.lines.size(), 1u);
+}
+
+TEST_F(ReceiversTest, RetiredGroupIsSkippedWhileAnotherRemains) {
+  const Publisher jobs(client().To(Room(), Routing::OnePerNextSegment()));
+  const ActorHandle audit = Start("room/audit/1", Counts()), last = Start("room/work/1", Counts());
+  Publish(jobs);
+  audit.Stop(StopMode::kAfterCurrent, asio::detached);
+  const Line& line = Publish(jobs);
+  EXPECT_EQ(line.status, absl::OkStatus());
+  EXPECT_LT(line.took, seconds(1));
+  last.Stop(StopMode::kAfterCurrent, asio::detached);
+  EXPECT_EQ(Publish(jobs).status.code(), absl::StatusCode::kNotFound);
+  EXPECT_EQ(handled_, 3);
+}
+
 TEST_F(ReceiversTest, LargeGroupLosesNoJobWhileItsWorkersLeaveAndMove) {
   constexpr int kWorkers = 100;
   const auto name = [](int i) { return absl::StrCat("room/workers/", i); };
@@ -699,6 +779,21 @@ TEST_F(HookPublicationsTest, MessageThatNeverArrivesIsLoggedAndCounted) {
   fleet_.simulation.RunFor(seconds(70));
   EXPECT_EQ(fleet_.simulation.actors(kOtherHost).Stats().publications_lost, 1u);
   EXPECT_EQ(fleet_.simulation.cluster().log(kOtherHost).Count("a queued publication"), 1u);
+}
+
+TEST_F(HookPublicationsTest, JobIsLostIfItsMovingWorkerIsStoppedInstead) {
+  const Publisher jobs(
+      fleet_.simulation.actors(kOtherHost)
+          .To(Selector::Under(*Path::Parse("jobs")), Routing::OnePerNextSegment()));
+  Start("jobs/workers/1", Lingers());
+  Publish(jobs);
+  Retire("jobs/workers/1");
+  StartGuest([&](ActorContext&) { return jobs.Send(kLine, std::string("0")); });
+  internal::SystemCore::Of(fleet_.simulation.actors(kHost))
+      .StopActor(*Name::Parse("jobs/workers/1"), 0, StopMode::kAfterQueue,
+                 Completion<absl::Status>([](const absl::Status&) {}));
+  fleet_.simulation.RunFor(seconds(70));
+  EXPECT_EQ(fleet_.simulation.actors(kOtherHost).Stats().publications_lost, 1u);
 }
 
 TEST_F(HookPublicationsTest, StopReportsAFarewellThatDoesNotArrive) {

@@ -813,6 +813,11 @@ TEST(OwnSubscriptionsTest, ActorThatLeavesOnPurposeDelaysNoPublisherAndIsNotStar
   for (const bool stops : {false, true}) {
     Chat chat(1);
     chat.hook = seconds(5);
+    // The jobs need some group that remains.
+    chat.simulation.actors(chat.host).Start(*Name::Parse("t/orders/steady/1"),
+                                            Hears(kNumbers, [](const Numbers&) {}), {},
+                                            [](const auto&) {});
+    chat.simulation.RunFor(seconds(1));
     chat.MakePublisher(kClient, /*groups=*/true, {.max_under_way = 16});
     chat.in_handler = [stops](ActorContext& context) {
       if (stops) return context.Stop();

@@ -18,6 +18,15 @@ constexpr size_t kMaxRetiredBytes = 1024;
 
 }  // namespace
 
+bool TopicItem::HasReceiver() const {
+  size_t left = 0;
+  for (const Exception& exception : exceptions) {
+    if (exception.target != nullptr) return true;
+    left += exception.index != kUnlisted;
+  }
+  return left < audience->size();
+}
+
 void TopicItem::Complete(RecipientsContext* context) {
   const auto complete = [context](auto completion, auto result) {
     if (context == nullptr) return completion(std::move(result));
@@ -101,6 +110,15 @@ void Publications::OnAddressed() {
 void Publications::RefuseNext(absl::Status why) {
   Refuse(unaddressed_.front(), std::move(why));
   unaddressed_.pop_front();
+}
+
+void Publications::Return(const TopicItemPtr& item) {
+  GRID_INVARIANT(item->queues == 0 && item->awaited == 0 && item->holding == 0);
+  item->exceptions.clear();
+  in_flight_bytes_ += item->bytes;
+  ++in_flight_;
+  const auto later = [&](const TopicItemPtr& one) { return one->sequence() > item->sequence(); };
+  unaddressed_.insert(std::ranges::find_if(unaddressed_, later), item);
 }
 
 bool Publications::Withdraw(const TopicItemPtr& item, const absl::Status& why) {

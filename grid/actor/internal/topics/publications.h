@@ -3,7 +3,8 @@
 //
 //   Add --> waiting --AdmitNext--> unaddressed --OnAddressed--> queued --Report--> finished
 //
-// A publication leaves the window once it waits only for subscribers that are away (Pass).
+// A publication leaves the window once it waits only for subscribers that are away (Pass). A job whose
+// workers have all left becomes unaddressed again (Return).
 #ifndef GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLICATIONS_H_
 #define GRID_GRID_ACTOR_INTERNAL_TOPICS_PUBLICATIONS_H_
 
@@ -41,6 +42,8 @@ struct TopicItem {
   bool IsAddressedTo(const CandidatePtr& target) const {
     return std::ranges::contains(*audience, target);
   }
+  // Whether its report would list any subscriber. It must be addressed.
+  bool HasReceiver() const;
   // Calls its completion, under no lock. `context` may be null.
   void Complete(RecipientsContext* context);
 
@@ -61,6 +64,7 @@ struct TopicItem {
   uint32_t holding = 0;  // of `awaited`, the ones that keep it in the window
   uint32_t budgeted_attempt = 0;
   uint64_t hook = 0;  // the epoch of the actor whose OnStart or stop hook has published it
+  TimePoint began;    // set for a publication to groups
 };
 using TopicItemPtr = std::shared_ptr<TopicItem>;
 
@@ -115,6 +119,8 @@ class Publications {
   // The first unaddressed publication is in all its queues, or fails.
   void OnAddressed();
   void RefuseNext(absl::Status why);
+  // `item` has finished, and is in no queue. It is addressed again, before any later publication.
+  void Return(const TopicItemPtr& item);
   // These fail publications that are in no queue yet. False: `item` is not among those.
   bool Withdraw(const TopicItemPtr& item, const absl::Status& why);
   void Close(const absl::Status& why);

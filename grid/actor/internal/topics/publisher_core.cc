@@ -191,6 +191,7 @@ void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_rep
   item->refused = Check(item->message);
   if (!item->refused.ok()) return item->Complete(context_);
   item->hook = CallingHook();
+  if (audience_.grouped()) item->began = context_->clock().Now();
   Lock lock(mutex_);
   item->refused =
       carrier_ != nullptr ? publications_.Add(item, addressed_.size()) : SystemStoppedError();
@@ -233,6 +234,7 @@ void PublisherCore::Pump(Lock& lock) {
       break;
     }
     publications_.TakeFinished(finished);
+    if (audience_.grouped()) ReturnUnreceivedJobs(finished);
     actions.swap(unlocked_);
     lock.unlock();
     for (auto& action : actions) action();
@@ -277,7 +279,12 @@ void PublisherCore::Address() {
       audience_.OnListLost();
       break;
     }
-    Spread(*unaddressed.front());
+    if (audience_.grouped() && !HasWorker()) {
+      if (AwaitWorker(*unaddressed.front())) return;
+    } else {
+      without_worker_since_.reset();
+      Spread(*unaddressed.front());
+    }
     if (unaddressed.empty()) return;
   }
   WakeAt(unaddressed.front()->message.deadline);
@@ -558,6 +565,11 @@ absl::Status PublisherCore::ApplySlowRule(TopicSubscriber& subscriber, const Top
 
 void PublisherCore::RecordOutcome(QueuedItem pending, const CandidatePtr& target,
                                   const absl::Status& status) {
+  // A hook's job has completed without a worker, so it can't wait for another one.
+  if (target == nullptr && status.ok() && pending.promised && waits_for_slow_ &&
+      audience_.grouped())
+    return RecordOutcome(pending, target,
+                         NotSent(absl::NotFoundError("its worker has unsubscribed")));
   if (!pending.reported) publications_.Report(pending, target, status);
   if (pending.kept && (target == nullptr || !status.ok())) {
     stats_.missed += !status.ok();
@@ -612,9 +624,14 @@ void PublisherCore::OnAlarm() {
   publications_.DropRetired();
   const Publications::Fifo& unaddressed = publications_.unaddressed();
   while (!unaddressed.empty() && unaddressed.front()->message.deadline <= Now()) {
-    publications_.RefuseNext(NotSent(absl::DeadlineExceededError(
-        "the deadline has passed before the directory could list all subscribers")));
+    publications_.RefuseNext(
+        audience_.is_listing() || !without_worker_since_.has_value()
+            ? NotSent(absl::DeadlineExceededError(
+                  "the deadline has passed before the directory could list all subscribers"))
+            : NoWorkerError());
   }
+  // Without a watch, only another lookup finds a new worker.
+  if (without_worker_since_.has_value() && !audience_.is_listing()) audience_.OnListLost();
   if (unaddressed.empty()) audience_.StopListing();
   // Waiting messages must notice that markers come and go, even without a further publication.
   const auto awaits_listing = [](const auto& entry) {

@@ -66,6 +66,7 @@ class PublisherCore final : public StoppingPublisher,
   void Republish(EncodedMessage&& message, PublishReport report, PublishCompletion completion);
   // Whether the name of `gone` or its group is away, or it has a later holder not in `reached`.
   bool ExpectsReturnOf(const Target& gone, const std::vector<Target>& reached);
+  bool grouped() const { return to_ != nullptr && audience_.grouped(); }
   PublisherStats Stats() const;
   const std::shared_ptr<RecipientsCore>& to() const { return to_; }
 
@@ -120,6 +121,19 @@ class PublisherCore final : public StoppingPublisher,
   std::optional<LocalBacklog> Backlog() override;
   void OnAlarm();
   void Close();
+
+  // --- Publications to groups (topic_jobs.cc) ---
+
+  // Whether the next publication has any receiver. It needs an updated audience.
+  bool HasWorker();
+  // For the first unaddressed publication. False: its time is up, and it has failed.
+  bool AwaitWorker(const TopicItem& job);
+  std::chrono::milliseconds TimeForWorker() const;
+  absl::Status NoWorkerError() const;
+  // Makes the finished publications whose workers have all left unaddressed again.
+  void ReturnUnreceivedJobs(Publications::Finished& finished);
+  // Removes `job` from the queues of those workers. False: one may have run it, so it fails for that one.
+  bool TakeBack(TopicItem& job);
 
   // --- The subscribers' queues (subscriber_queues.cc) ---
 
@@ -201,6 +215,7 @@ class PublisherCore final : public StoppingPublisher,
   std::optional<Alarms::Id> alarm_;
   PublisherStats stats_;
   TimePoint abandon_at_ = TimePoint::max();  // see IsAbandonedByStop
+  std::optional<TimePoint> without_worker_since_;  // see AwaitWorker
 
   Publications publications_;
   Audience audience_{to_.get()};
