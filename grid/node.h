@@ -16,10 +16,12 @@
 #ifndef GRID_GRID_NODE_H_
 #define GRID_GRID_NODE_H_
 
+#include <concepts>
 #include <cstddef>
 #include <memory>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -149,7 +151,8 @@ class Node {
   // In `topic`, "*" matches one segment, and a final "**" any number; the first segment is literal.
   // `function` may take the message's topic as well, may be a coroutine, and must not block; see Hears in
   // actor/subscriber.h. It skips other types that a Publisher sends to all subscribers. An error or
-  // exception fails that publication, and the subscription continues.
+  // exception fails that publication, and the subscription continues. SubscribeOptions::on_gap learns of
+  // missed messages.
   //
   // Blocks until the publishers know of the subscription (grid/docs/topics.md has the exceptions), and returns
   // the handle that stops it. Call it after Start, and not on one of the node's own threads.
@@ -157,17 +160,23 @@ class Node {
   //   node.Subscribe("shop/news", kNews, [](const std::string& text) { Show(text); });
   template <typename Req, typename Function>
   absl::StatusOr<ActorHandle> Subscribe(std::string_view topic, const MessageType<Req>& type,
-                                        Function function) {
-    return Subscribe(topic, Hears(type, std::move(function)));
+                                        Function function, SubscribeOptions options = {}) {
+    return Subscribe(topic, Hears(type, std::move(function), std::move(options)));
   }
   // The same without blocking, on any thread. Completes with the absl::StatusOr<ActorHandle>, on the
   // associated executor or else on a thread that must not block. It can't be cancelled.
   template <typename Req, typename Function, typename Token>
   auto Subscribe(std::string_view topic, const MessageType<Req>& type, Function function,
-                 Token&& token) {
+                 SubscribeOptions options, Token&& token) {
     return internal::Initiate<Token, absl::StatusOr<ActorHandle>>(
-        token, &Node::StartSubscribe, this, std::string(topic), Hears(type, std::move(function)),
-        /*blocks=*/false);
+        token, &Node::StartSubscribe, this, std::string(topic),
+        Hears(type, std::move(function), std::move(options)), /*blocks=*/false);
+  }
+  template <typename Req, typename Function, typename Token>
+    requires(!std::same_as<std::remove_cvref_t<Token>, SubscribeOptions>)
+  auto Subscribe(std::string_view topic, const MessageType<Req>& type, Function function,
+                 Token&& token) {
+    return Subscribe(topic, type, std::move(function), {}, std::forward<Token>(token));
   }
 
   // Returns a group for plain RPC (peer_group.h) that follows the members that pass `filter`, this

@@ -147,6 +147,8 @@ class Actor {
   friend class internal::IsolatedGuest;
   // Tells an actor that reads its own mailbox that the mailbox ends, and why.
   virtual void OnMailboxEnd(const absl::Status& why);
+  // The function to call when the actor's shared name is registered again after a lost lease, or null.
+  virtual std::function<void()> GapHandler() const { return nullptr; }
 
   void Set(std::string_view type, Behaviour behaviour);
 

@@ -10,6 +10,7 @@
 #ifndef GRID_GRID_ACTOR_SUBSCRIBER_H_
 #define GRID_GRID_ACTOR_SUBSCRIBER_H_
 
+#include <functional>
 #include <memory>
 #include <string_view>
 #include <type_traits>
@@ -23,20 +24,35 @@
 
 namespace grid {
 
+struct SubscribeOptions {
+  // Called when the subscriber may have missed publications: it had lost its lease, and is now registered
+  // again. Reload here what the messages keep up to date. It never runs beside the subscriber's function,
+  // and must not block. An exception is logged.
+  std::function<void()> on_gap = nullptr;
+};
+
 namespace internal {
 
 class Subscriber final : public Actor {
  public:
   template <typename Req, typename Function>
-  Subscriber(const MessageType<Req>& type, Function function) {
+  Subscriber(const MessageType<Req>& type, Function function, SubscribeOptions options)
+      : options_(std::move(options)) {
     On(type, std::move(function));
   }
+
+ private:
+  std::function<void()> GapHandler() const override { return options_.on_gap; }
+
+  const SubscribeOptions options_;
 };
 
 template <typename Req, typename Function>
-ActorFactory SubscriberFactory(const MessageType<Req>& type, Function function) {
-  return [type, function = std::move(function)]() -> absl::StatusOr<std::unique_ptr<Actor>> {
-    return std::make_unique<Subscriber>(type, function);
+ActorFactory SubscriberFactory(const MessageType<Req>& type, SubscribeOptions options,
+                               Function function) {
+  return [type, options = std::move(options),
+          function = std::move(function)]() -> absl::StatusOr<std::unique_ptr<Actor>> {
+    return std::make_unique<Subscriber>(type, function, options);
   };
 }
 
@@ -60,11 +76,11 @@ decltype(auto) CallHear(Hear& hear, const Req& message,
 // message is then acknowledged at its end, and the next one waits for that. An error that `hear`
 // returns fails that message at its publisher.
 template <typename Req, typename Hear>
-ActorFactory Hears(const MessageType<Req>& type, Hear hear) {
+ActorFactory Hears(const MessageType<Req>& type, Hear hear, SubscribeOptions options = {}) {
   using Result = decltype(internal::CallHear(hear, std::declval<const Req&>(), {}));
   if constexpr (internal::kIsAwaitable<Result>) {
     return internal::SubscriberFactory(
-        type,
+        type, std::move(options),
         [hear = std::move(hear)](const Req& message,
                                  ActorContext& context) mutable -> asio::awaitable<absl::Status> {
           const std::string_view topic = context.sender().topic();
@@ -79,7 +95,8 @@ ActorFactory Hears(const MessageType<Req>& type, Hear hear) {
         });
   } else {
     return internal::SubscriberFactory(
-        type, [hear = std::move(hear)](const Req& message, ActorContext& context) {
+        type, std::move(options),
+        [hear = std::move(hear)](const Req& message, ActorContext& context) {
           const std::string_view topic = context.sender().topic();
           if constexpr (internal::HasStatus<Result>) {
             return absl::Status(internal::StatusIn(internal::CallHear(hear, message, topic)));
@@ -96,7 +113,8 @@ ActorFactory Hears(const MessageType<Req>& type, Hear hear) {
 template <typename Req>
 ActorFactory PassesOn(const MessageType<Req>& type, Recipients to) {
   return internal::SubscriberFactory(
-      type, [type, to = std::move(to)](const Req& message, Reply<NoPayload> reply, ActorContext&) {
+      type, {},
+      [type, to = std::move(to)](const Req& message, Reply<NoPayload> reply, ActorContext&) {
         to.Send(type, message,
                 [reply = std::move(reply)](const absl::Status& sent) mutable { reply(sent); });
       });

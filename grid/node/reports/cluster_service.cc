@@ -49,6 +49,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
         report_(std::move(report)),
         confirms_(request.confirm),
         lossless_(request.lossless),
+        reports_gaps_(request.gaps),
         writes_(request.confirm) {}
 
   void Begin(ActorSystem& system, const Name& name, std::string_view filter,
@@ -93,6 +94,14 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
     }
 
    private:
+    std::function<void()> GapHandler() const override {
+      if (!listener_->reports_gaps_) return nullptr;
+      return [listener = listener_] {
+        listener->Queue({.gap = true});
+        listener->Write();
+      };
+    }
+
     const std::shared_ptr<TopicListener> listener_;
   };
 
@@ -163,14 +172,15 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
   // Returns whether the next message must wait for room.
   bool Queue(HeardMessage message) {
     std::lock_guard lock(mutex_);
-    if (ended_ || !MayReceive(message.topic)) return false;
+    if (ended_ || (!message.gap && !MayReceive(message.topic))) return false;
     bytes_ += MemoryOf(message);
     waiting_.push_back(std::move(message));
     if (lossless_) return IsFull();
     while (waiting_.size() > kMostBehind || (bytes_ > kMostBytesBehind && waiting_.size() > 1)) {
       bytes_ -= MemoryOf(waiting_.front());
+      waiting_[1].gap |= waiting_.front().gap;
+      missed_ += !waiting_.front().type.empty();
       waiting_.pop_front();
-      ++missed_;
     }
     return false;
   }
@@ -210,7 +220,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
       waiting_.pop_front();
       bytes_ -= MemoryOf(next);
       if (room_ && !IsFull()) room_.Post(absl::OkStatus());
-      next.missed = std::exchange(missed_, 0);
+      if (!next.type.empty()) next.missed = std::exchange(missed_, 0);
       writes_ = true;
       lock.unlock();
       stream_.Write(next, [self = shared_from_this()](const absl::Status& written) {
@@ -233,7 +243,7 @@ class TopicListener final : public std::enable_shared_from_this<TopicListener> {
 
   Out stream_;
   const OutcomeReport report_;
-  const bool confirms_, lossless_;
+  const bool confirms_, lossless_, reports_gaps_;
   const RequestContext* checked_ = nullptr;  // set for a pattern; valid until `ended_`
   std::shared_ptr<Alarms> alarms_;
   std::mutex mutex_;

@@ -48,7 +48,8 @@ struct HearTopic {
   bool confirm = false;  // an empty first message says that the publishers know of the listener
   // A slow reader delays the publishers, and misses nothing. Release 0.11.0 ignores this field.
   bool lossless = false;
-  MSGPACK_DEFINE_MAP(path, confirm, lossless);
+  bool gaps = false;  // asks for HeardMessage::gap; release 0.12.0 ignores this field
+  MSGPACK_DEFINE_MAP(path, confirm, lossless, gaps);
 };
 struct HeardMessage {
   std::string type = {};
@@ -57,7 +58,9 @@ struct HeardMessage {
   uint64_t number = 0;     // of its publication
   uint64_t missed = 0;     // before it, as they came faster than they were read
   std::string topic = {};  // Sender::topic
-  MSGPACK_DEFINE_MAP(type, body, from, number, missed, topic);
+  // As in SubscribeOptions::on_gap, before this message. Without a `type`, the message says nothing else.
+  bool gap = false;
+  MSGPACK_DEFINE_MAP(type, body, from, number, missed, topic, gap);
 };
 
 inline constexpr SingleHandler<NoPayload, ClusterReport> kClusterReport{reserved::kClusterReport};

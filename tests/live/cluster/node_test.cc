@@ -272,7 +272,9 @@ TEST_F(NodeTest, AFunctionSubscribesInOneLine) {
   EXPECT_TRUE(absl::IsFailedPrecondition(node.Subscribe("t/news", kNews, hear).status()));
   ASSERT_TRUE(node.Start().ok());
   EXPECT_TRUE(absl::IsInvalidArgument(node.Subscribe("t//news", kNews, hear).status()));
-  const absl::StatusOr<ActorHandle> subscription = node.Subscribe("t/news", kNews, hear);
+  const SubscribeOptions no_gap{.on_gap = [] { ADD_FAILURE() << "a gap"; }};
+  EXPECT_TRUE(node.Subscribe("t/other", kNews, hear, no_gap, asio::use_future).get().ok());
+  const absl::StatusOr<ActorHandle> subscription = node.Subscribe("t/news", kNews, hear, no_gap);
   ASSERT_TRUE(subscription.ok()) << subscription.status();
   // A callback runs on one of the node's threads, where waiting would block the node.
   absl::Status nested;

@@ -97,6 +97,8 @@ class ActorCell final : public ResidentBox {
   bool retiring() const override { return retiring_; }
   // If ActorRuntime::cuts_backlogs, refuses the messages that delay the stop hook.
   void CutBacklog();
+  // Calls Actor::GapHandler between two messages.
+  void NoteGap();
   // False until OnStart has succeeded.
   bool started_with_hook() const { return started_with_hook_; }
   bool RunsHere() const override { return strand_.running_in_this_thread(); }
@@ -131,6 +133,8 @@ class ActorCell final : public ResidentBox {
   // Logs an error that no caller receives, at a limited rate.
   void LogFailure(const char* event, const absl::Status& error);
   std::shared_ptr<ActorSubscriptions>& subscriptions() { return subscriptions_; }
+  // Also true while the actor is being made.
+  bool MayHaveGapHandler() const { return !finished_ && (!launched_ || actor_->GapHandler()); }
   bool stateless() const { return stateless_; }  // see kStateless
   void SetStateless() { stateless_ = true; }
   bool has_stop_hook() const { return launched_ && actor_->stop_hook_ != nullptr; }
@@ -186,6 +190,8 @@ class ActorCell final : public ResidentBox {
   void RunStart(std::unique_ptr<ActorContext> context, asio::awaitable<absl::Status> start);
   void OnLaunched(absl::Status status);
   void OnBodyEnd(const std::exception_ptr& thrown, const absl::Status& status);
+  // Sets a timer for Actor::GapHandler if that is due. A restart removes the timer, and calls this again.
+  void ScheduleGap();
   void Settle();
   void Restart();
   // Whether a restart would now exceed ActorOptions::max_restarts.
@@ -286,6 +292,7 @@ class ActorCell final : public ResidentBox {
   bool interrupted_ : 1 = false;  // a kill or an exception may have left the state half changed
   bool in_plain_handler_ : 1 = false;  // its response may resume a lane before it returns
   bool stateless_ : 1 = false;
+  bool gap_ : 1 = false;  // Actor::GapHandler is due
 
   std::atomic<Stopping> stopping_{Stopping::kNo};  // any thread; changed with the lock
 };
