@@ -171,7 +171,7 @@ class DirectoryBackend {
   // Inside `done` of Register: whether other nodes cache a list that the new shared name belongs to.
   virtual bool has_followers() const { return false; }
   // Waits until those nodes know of `names`, and completes with one late node for each name that is not
-  // confirmed. Called only after has_followers was true.
+  // confirmed. Called only after has_followers was true, and one at a time.
   virtual void Confirm(const std::vector<Name>& /*names*/, Duration /*limit*/,
                        Done<std::vector<std::string>> done) {
     done(absl::UnimplementedError("this directory confirms no names"));

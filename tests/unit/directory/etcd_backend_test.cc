@@ -148,6 +148,24 @@ class EtcdBackendTest : public ::testing::Test {
 
 const Said kAway{503, R"({"error":"etcdserver: no leader","code":14})"};
 
+TEST_F(EtcdBackendTest, NewSubscriptionWaitsForTheWatches) {
+  IoStrand::Of(io_).DriveByThisThread();
+  ASSERT_TRUE(backend_->has_followers());
+  int confirmed = 0;
+  const auto after = [&](int milliseconds) {
+    clock_->Advance(std::chrono::milliseconds(milliseconds));
+    io_.restart();
+    io_.poll();
+    return confirmed;
+  };
+  for (const int earlier : {0, 1}) {
+    backend_->Confirm({*Name::Parse("r/k/a")}, seconds(2),
+                      [&](const auto& late) { confirmed += late.ok() && late->empty(); });
+    EXPECT_EQ(after(99), earlier);
+    EXPECT_EQ(after(1), earlier + 1);
+  }
+}
+
 // Else the registration is carried out after the name was given up, and nobody holds it.
 TEST_F(EtcdBackendTest, AnUnansweredRegistration_IsOutdatedUntilThatHasWorked) {
   const Name name = *Name::Parse("r/k/a");

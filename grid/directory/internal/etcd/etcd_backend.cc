@@ -45,6 +45,18 @@ EtcdBackend::EtcdBackend(boost::asio::io_context& io, std::shared_ptr<EtcdGatewa
       ttl_s_(std::chrono::ceil<std::chrono::seconds>(lease).count()),
       attempt_(attempt) {}
 
+void EtcdBackend::Confirm(const std::vector<Name>&, Duration, Done<std::vector<std::string>> done) {
+  // On a busy machine, watches report a new name up to about 50 ms after its registration.
+  constexpr std::chrono::milliseconds kTimeForWatches{100};
+  confirmed_ = std::move(done);
+  if (!confirm_timer_.has_value()) {
+    confirm_timer_.emplace(io_, gateway_->clock(), [this] {
+      std::exchange(confirmed_, nullptr)(std::vector<std::string>());
+    });
+  }
+  confirm_timer_->Set(gateway_->clock().Now() + kTimeForWatches);
+}
+
 // --- The session ---
 
 struct EtcdBackend::Opening {

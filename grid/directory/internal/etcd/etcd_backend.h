@@ -23,6 +23,7 @@
 #include "grid/directory/internal/directory_backend.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
 #include "grid/directory/internal/etcd/watched_keys.h"
+#include "grid/loop/loop_timer.h"
 
 namespace grid::internal {
 
@@ -49,6 +50,10 @@ class EtcdBackend final : public DirectoryBackend {
                                           SubscriptionSink& sink) override;
   // Each watch takes a connection.
   std::optional<size_t> WatchesBeforeFeeds() const override { return 32; }
+  // etcd does not say who watches a name or how far a watch has come, so Confirm waits for a fixed time.
+  bool has_followers() const override { return true; }
+  void Confirm(const std::vector<Name>& names, Duration limit,
+               Done<std::vector<std::string>> done) override;
   void AddStats(DirectoryStats& stats) const override;
   std::string id() const override;
 
@@ -118,6 +123,8 @@ class EtcdBackend final : public DirectoryBackend {
     uint64_t value = 0, changed = 0;
   } offset_;
   std::map<uint64_t, OwnKey> keys_;  // of our registrations, by epoch
+  Done<std::vector<std::string>> confirmed_;  // of the one Confirm in flight
+  std::optional<LoopTimer> confirm_timer_;
   // The feeds that have begun. Each subscription shares it, so the references count the subscriptions.
   const std::shared_ptr<EtcdFeeds> feeds_ = std::make_shared<EtcdFeeds>();
 };
