@@ -24,13 +24,13 @@ WORKLOADS = [placement.draw(plan.seed, number) for plan in PLANS for number in r
 MS = 1000
 
 
-def run(total=1000, failed=0, lost=0, repeated=0, slow=0, latency=10 * MS, heap=100 << 20):
+def run(total=1000, failed=0, lost=0, repeated=0, slow=0, latency=10 * MS, heap=100 << 20, premature=0):
     """`slow` operations take 10 s."""
     def latencies(count):
         return [latency] * (count - slow) + [10_000 * MS] * slow
 
-    return rule.Run(heap, {"flow": rule.Tally(total, total, latencies(total - failed),
-                                              dict(enumerate(latencies(total - lost))), repeated, {})})
+    return rule.Run(heap, {"flow": rule.Tally(total, total, latencies(total - failed - premature),
+                                              dict(enumerate(latencies(total - lost))), repeated, {}, premature)})
 
 
 def outage(kept, end):
@@ -129,6 +129,10 @@ class RuleTest(unittest.TestCase):
             self.assertEqual(worse(run(**{field: 260}), run(**{field: 200})), [])
             self.assertEqual(worse(run(**{field: 261}), run(**{field: 200})), [measure])
 
+    def test_premature_oks_in_place_of_errors_are_worse_but_not_the_reverse(self):
+        self.assertEqual(worse(run(premature=100), run(failed=100)), ["premature OKs"])
+        self.assertEqual(worse(run(failed=100), run(premature=100)), [])
+
     def test_a_total_failure_counts_although_the_reference_mostly_fails(self):
         self.assertEqual(worse(run(failed=1000), run(failed=950)), ["failures"])
 
@@ -207,6 +211,7 @@ class CommandTest(unittest.TestCase):
     def test_a_broken_library_fails_and_the_command_repeats_its_seed(self):
         self.assertEqual(self.compare(main.RUNS * [0], main.RUNS * [100]), 1)
         self.assertIn("WORSE failures: 100 of 100, against 0", self.out.getvalue())
+        self.assertIn("WORSE premature OKs: 100 of 100, against 0", self.out.getvalue())
         self.assertIn(f"tools/soak --compare {main.release.COMMIT} --library next --seed 7 --seeds 1",
                       self.out.getvalue())
 

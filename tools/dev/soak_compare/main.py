@@ -71,10 +71,9 @@ def run(program: pathlib.Path, plan: plans.Plan, number: int) -> rule.Run:
     receivers = {flow.name: len(flow.receivers) for flow in plan.flows if flow.kind != "download"}
 
     def tally(fields: dict[str, Any], wanted: int) -> rule.Tally:
-        # Count an OK as a failure if a receiver did not have the message yet, because it has told the sender wrongly.
         succeeded = sorted(latency for latency, reached in fields["completed"] if reached >= wanted)
         return rule.Tally(fields["begun"], fields["begun"] * wanted, succeeded, fields["arrived"], fields["repeated"],
-                          fields["errors"])
+                          fields["errors"], premature=len(fields["completed"]) - len(succeeded))
 
     return rule.Run(printed["peak_heap"],
                     {name: tally(fields, receivers.get(name, 0)) for name, fields in printed["classes"].items()})

@@ -26,6 +26,7 @@ class Tally:
     arrived: dict[str, int]  # the latency of each first arrival, by message and receiver
     repeated: int
     errors: dict[str, int]  # by status code
+    premature: int = 0  # operations that were OK before each receiver had the message; not in `completed`
 
 
 @dataclasses.dataclass(frozen=True)
@@ -67,9 +68,12 @@ def slower(tested: list[list[int]], reference: list[list[int]], total: int) -> s
 def compare_class(tested: list[Tally], reference: list[Tally]) -> Iterator[tuple[str, str | None]]:
     begun, expected = reference[0].begun, reference[0].expected
     sides = tested, reference
+    # A premature OK is a failure too, so a library that reports an error in its place is not worse.
     ours, theirs = ([tally.begun - len(tally.completed) for tally in side] for side in sides)
     if text := more(ours, theirs, begun):
         yield "failures", f"{text}; errors: {tested[0].errors}, against {reference[0].errors}"
+    ours, theirs = ([tally.premature for tally in side] for side in sides)
+    yield "premature OKs", more(ours, theirs, begun)
     ours, theirs = ([tally.expected - len(tally.arrived) for tally in side] for side in sides)
     yield "lost messages", more(ours, theirs, expected)
     ours, theirs = ([tally.repeated for tally in side] for side in sides)
