@@ -55,6 +55,7 @@ struct Subscriber {
   uint64_t process = 0;  // in which the program has started it; 0: none, or it has ended
   std::map<int, int> instances = {};                       // that run, by node
   std::vector<std::pair<TimePoint, TimePoint>> gaps = {};  // without any
+  TimePoint started = TimePoint::max();                    // for the first time
   TimePoint excused = TimePoint::max();                    // from then on it is no receiver
 };
 
@@ -75,6 +76,7 @@ struct Message {
   const Sender* sender;
   uint64_t process;
   bool bad;
+  bool beside_stop;  // a member was stopping
   TimePoint began, ended = TimePoint::max();
   absl::Status result = {};
   std::vector<Run> runs = {};
@@ -86,7 +88,8 @@ class Program {
     for (Sender& sender : senders_) sender.publisher.reset();
     over_ = true;
   }
-  explicit Program(uint64_t seed) : random_(~seed), orderly_(random_.OneIn(4)) {
+  explicit Program(uint64_t seed)
+      : random_(~seed), orderly_(random_.OneIn(4)), has_packer_(seed % 5 != 1) {
     DrawSubscribers();
     const auto any_node = [&] { return random_.OneIn(2) ? kClient : Member(); };
     senders_ = {{.topic = "news", .node = any_node()},
@@ -192,7 +195,7 @@ class Program {
     add("app/watcher", Form::kVirtual, "news", "news/**");
     add("jobs/function", Form::kFunction, "jobs", "");
     add("jobs/named", Form::kNamed, "jobs", "");
-    add("jobs/packer", Form::kSupervised, "jobs", "");
+    if (has_packer_) add("jobs/packer", Form::kSupervised, "jobs", "");
   }
 
   KindTable Kinds() {
@@ -235,8 +238,9 @@ class Program {
     subscriber.handle.reset();
     simulation_->actors(subscriber.node)
         .Start(*Name::Parse(subscriber.name), factory, options,
-               [&subscriber, ended](const absl::StatusOr<ActorHandle>& started) {
+               [this, &subscriber, ended](const absl::StatusOr<ActorHandle>& started) {
                  if (!started.ok()) return ended(started.status());
+                 if (!over_) subscriber.started = std::min(subscriber.started, Now());
                  subscriber.handle = *started;
                  started->WaitStopped(ended);
                });
@@ -247,6 +251,7 @@ class Program {
     const bool ran = !subscriber.instances.empty();
     if ((subscriber.instances[node] += change) <= 0) subscriber.instances.erase(node);
     const bool runs = !subscriber.instances.empty();
+    if (runs) subscriber.started = std::min(subscriber.started, Now());
     if (ran && !runs) subscriber.gaps.emplace_back(Now(), TimePoint::max());
     if (!ran && runs && !subscriber.gaps.empty()) subscriber.gaps.back().second = Now();
   }
@@ -271,8 +276,9 @@ class Program {
       sender.publisher.emplace(simulation_->actors(sender.node).To(selector, routing),
                                PublisherOptions{.max_under_way = sender.window});
     }
-    Message& message = messages_.emplace_back(
-        Message{&sender, simulation_->process(sender.node), random_.OneIn(bad_one_in_), Now()});
+    Message& message =
+        messages_.emplace_back(Message{&sender, simulation_->process(sender.node),
+                                       random_.OneIn(bad_one_in_), stopping_.has_value(), Now()});
     sender.publisher->Send(kNumber, static_cast<int>(messages_.size()) - 1,
                            [this, &message](const absl::Status& result) {
                              message.result = result;
@@ -342,6 +348,18 @@ class Program {
            });
   }
 
+  // Whether `subscriber` is a receiver even for a publisher that has never reached it.
+  bool RunsThroughout(const Subscriber& subscriber, const Message& message) const {
+    const TimePoint from = message.began - seconds(2);
+    const bool selected = subscriber.topic == message.sender->topic &&
+                          (!message.sender->filtered || subscriber.filter.empty());
+    return orderly_ && selected && !message.beside_stop && subscriber.started <= from &&
+           message.ended < subscriber.excused &&
+           std::ranges::none_of(
+               subscriber.gaps,
+               [&](const auto& gap) { return gap.first <= message.ended && from <= gap.second; });
+  }
+
   std::vector<std::string> Violations() const {
     std::map<std::string, std::string> first;  // by rule
     std::map<std::pair<const Sender*, uint64_t>, std::map<const Subscriber*, TimePoint>> known;
@@ -357,15 +375,25 @@ class Program {
       };
       const bool ended = message.ended != TimePoint::max();
       check(ended || !Lives(message), "no result");
-      check(message.result.ok() || !orderly_ || !Lives(message), "needless error");
+      const bool lacks_worker =
+          message.sender->groups && !has_packer_ && absl::IsNotFound(message.result);
+      check(message.result.ok() || !orderly_ || !Lives(message) || lacks_worker, "needless error");
       std::set<std::string> ran, handled;
       for (const Message::Run& run : message.runs) {
         check(ran.insert(run.by->party).second, "run twice", run.by->party);
         if (run.ok && run.at <= message.ended) handled.insert(run.by->party);
       }
+      const bool ok = ended && message.result.ok();
+      check(!ok || !message.sender->groups || !handled.empty(), "OK without a worker");
+      for (const Subscriber& subscriber : subscribers_) {
+        const bool promised = ok || (ended && lacks_worker);
+        check(
+            !promised || !RunsThroughout(subscriber, message) || handled.contains(subscriber.party),
+            "running subscriber skipped", subscriber.party);
+      }
       auto& subscribers = known[{message.sender, message.process}];
       for (const auto& [subscriber, since] : subscribers) {
-        const bool promised = ended && message.result.ok() && Receives(*subscriber, since, message);
+        const bool promised = ok && Receives(*subscriber, since, message);
         check(!promised || handled.contains(subscriber->party), "OK but not handled",
               subscriber->party);
       }
@@ -380,6 +408,7 @@ class Program {
 
   testing::Random random_;
   const bool orderly_;  // members only restart in good order, so no publication may fail
+  const bool has_packer_;  // otherwise the jobs may be without any worker
   uint64_t bad_one_in_ = 1;
   bool quiet_ = false, over_ = false;
   std::optional<int> stopping_;
