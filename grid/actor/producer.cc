@@ -18,9 +18,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "grid/actor/internal/rejections.h"
 #include "grid/actor/internal/topics/producer_queue.h"
-#include "grid/actor/internal/topics/publisher_core.h"
 #include "grid/base/invariant.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
@@ -446,15 +444,6 @@ BatchSink SinkTo(std::shared_ptr<PublisherCore> to) {
       return (*last)->status();
     };
     if (!again) last->reset();
-    // Leave out the subscribers that have gone for good, or the batch would never succeed.
-    if (last->has_value()) {
-      std::erase_if((*last)->failed, [&](const PublishReport::Failure& one) {
-        return absl::IsNotFound(one.status) && FateOf(one.status) == TargetFate::kEnded &&
-               !to->ExpectsReturnOf(one.target, (*last)->reached);
-      });
-      // A job that no group has done is published anew, and so waits for any worker.
-      if (to->grouped() && (*last)->meant() == 0) last->reset();
-    }
     const auto slot = completion.cancellation_slot();
     StartPublishBatch(to, std::move(batch), *last, std::move(on_absent),
                       PublishCompletion(asio::bind_cancellation_slot(

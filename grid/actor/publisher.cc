@@ -44,16 +44,14 @@ PublisherStats Publisher::Stats() const { return core_->Stats(); }
 
 void internal::StartPublish(const std::shared_ptr<PublisherCore>& core, EncodedMessage&& message,
                             std::optional<PublishReport> again, PublishCompletion completion) {
-  again.has_value() ? core->Republish(std::move(message), *std::move(again), std::move(completion))
-                    : core->Publish(std::move(message), std::move(completion), {});
+  core->Publish(std::move(message), std::move(completion), {}, std::move(again));
 }
 
 void internal::StartPublishBatch(const std::shared_ptr<PublisherCore>& core,
                                  EncodedMessage&& message, std::optional<PublishReport> again,
                                  AbsenceHandler on_absent, PublishCompletion completion) {
-  again.has_value() ? core->Republish(std::move(message), *std::move(again), std::move(completion))
-                    : core->Publish(std::move(message), std::move(completion), {},
-                                    std::make_unique<AbsenceHandler>(std::move(on_absent)));
+  core->Publish(std::move(message), std::move(completion), {}, std::move(again),
+                std::make_unique<AbsenceHandler>(std::move(on_absent)));
 }
 
 void internal::StartPublishWithoutReport(const std::shared_ptr<PublisherCore>& core,

@@ -215,14 +215,12 @@ class Publisher {
   }
 
   // Sends the same message again, with its original number, to the subscribers that `report` lists
-  // as failed. They are selected by name, so all holders of such a name get it. If more names have
-  // failed than a Selector can hold, all subscribers get it. A subscriber that already had the
-  // message recognises it by its number.
+  // as failed. It goes to each holder of such a name that has not had it, and for a group to the next
+  // worker. It passes the same queues as a new publication.
   //
-  // Completes like Publish, with an updated report: reached subscribers stay in it. If a failed one
-  // has gone, another worker of its group gets the message; outside a group it fails with kNotFound.
-  // Fails with kInvalidArgument for a report of another
-  // publisher or another incarnation.
+  // Completes like Publish, with an updated report: reached subscribers stay in it. A failed subscriber
+  // or group that is no receiver any more stays failed, with kNotFound. Fails with kInvalidArgument for a
+  // report of another publisher or another incarnation.
   template <typename Req, typename Resp, typename Token = asio::use_awaitable_t<>>
   auto Republish(const MessageType<Req, Resp>& type, const std::type_identity_t<Req>& message,
                  PublishReport report, Token&& token = Token()) const {

@@ -157,8 +157,7 @@ TEST_F(ReceiversTest, ProducerRetriesNoBatchForASubscriberThatHasGone) {
   broken.Stop(StopMode::kAfterCurrent, asio::detached);
   fleet_.simulation.RunFor(seconds(5));
   EXPECT_EQ(handled_, 2);
-  EXPECT_THAT(failures,
-              ::testing::ElementsAre(absl::StatusCode::kDataLoss, absl::StatusCode::kNotFound));
+  EXPECT_THAT(failures, ::testing::ElementsAre(absl::StatusCode::kDataLoss));
 }
 
 TEST_F(ReceiversTest, ProducerRetriesABatchForASubscriberThatIsAway) {
@@ -661,6 +660,50 @@ TEST_F(ReceiversTest, RepublishPassesAJobOnAndKeepsAnyOtherFailure) {
   EXPECT_EQ(again.status(), absl::OkStatus());
   EXPECT_EQ(again.reached.at(0).name.text(), "room/workers/2");
   EXPECT_EQ(handled_, 1);
+}
+
+TEST_F(ReceiversTest, RepublishGivesAJobToTheNextWorker) {
+  const Publisher jobs(client().To(Room(), Routing::OnePerNextSegment()));
+  Start("room/workers/1",
+        Hears(kLine, [](const std::string&) { return absl::DataLossError("bad"); }));
+  Start("room/workers/2", Counts());
+  PublishReport report = Report(jobs);
+  if (report.failed.empty()) report = Report(jobs);
+  ASSERT_EQ(report.failed.size(), 1u);
+  EXPECT_EQ(Report(jobs, &report).status(), absl::OkStatus());
+}
+
+TEST_F(ReceiversTest, RepublishWaitsForAMovingSubscriberAndKeepsTheNumbersDense) {
+  const Publisher room = client().Topic("room");
+  Start("room/moves/1",
+        Hears(kLine, [](const std::string&) { return absl::DataLossError("bad"); }));
+  Start("room/steady/1", Counts());
+  const PublishReport first = Report(room);
+  Retire("room/moves/1");
+  std::optional<PublishReport> again;
+  room.Republish(kLine, std::string("0"), first,
+                 [&](const absl::StatusOr<PublishReport>& report) { again = report.value(); });
+  fleet_.simulation.RunFor(seconds(2));
+  Start("room/moves/1", Counts(), kOtherHost);
+  EXPECT_EQ(again.value().status(), absl::OkStatus());
+  EXPECT_EQ(again->reached.size(), 2u);
+  EXPECT_EQ(again->publication, first.publication);
+  EXPECT_EQ(handled_, 2);
+  EXPECT_EQ(Report(room).publication.sequence, first.publication.sequence + 1);
+}
+
+TEST_F(ReceiversTest, RepublishQueuesNoSecondCopyForAnAwaySubscriber) {
+  const Publisher room = client().Topic("room");
+  Start("room/moves/1", Counts());
+  Publish(room);
+  Retire("room/moves/1");
+  PublishReport report = Report(room);
+  for (int i = 0; i < 3; ++i) {
+    report = Report(room, &report);
+    EXPECT_EQ(report.status().code(), absl::StatusCode::kUnavailable);
+  }
+  Start("room/moves/1", Counts());
+  EXPECT_EQ(handled_, 2);
 }
 
 TEST_F(ReceiversTest, WindowOf512RunsWorkersInParallel) {

@@ -42,7 +42,6 @@ void GatherOperation::OnListed(const absl::Status& listed) {
     for (CandidatePtr& candidate : *selected) {
       const Target& target = candidate->target;
       known_.emplace(target.name, target.epoch);
-      if (left_out_.contains(target)) continue;
       const bool same = !slots_.empty() && slots_.back().candidate->target.name == target.name;
       twin = same && message_.call != 0 ? twin + 1 : 0;
       if (twin == calls.size()) calls.push_back(context.NextNumber());

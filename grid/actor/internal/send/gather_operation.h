@@ -30,11 +30,10 @@ namespace grid::internal {
 
 class GatherOperation final : public MessageOperation {
  public:
-  // `all` gets all results together. Without it they are read by Next. `left_out` get no message.
+  // `all` gets all results together. Without it they are read by Next.
   GatherOperation(std::shared_ptr<RecipientsCore> core, EncodedMessage&& message,
-                  ResultsCompletion all = {}, std::set<Target> left_out = {})
+                  ResultsCompletion all = {})
       : MessageOperation(std::move(core), std::move(message), /*one=*/false),
-        left_out_(std::move(left_out)),
         all_(std::move(all)) {}
 
   bool End(absl::Status why) override;
@@ -89,7 +88,6 @@ class GatherOperation final : public MessageOperation {
   void Tell();
   void CancelNext(uint64_t number);
 
-  const std::set<Target> left_out_;
   LightMutex mutex_;  // taken before that of the Outbox
   bool over_ ABSL_GUARDED_BY(mutex_) = false;
   uint32_t budgeted_attempt_ ABSL_GUARDED_BY(mutex_) = 0;  // see FailedAttempt

@@ -19,7 +19,7 @@ class Audience {
  public:
   // kRotated: the list is the same, but the groups have chosen again.
   enum class Change { kIncomplete, kNone, kRotated, kRelisted };
-  // One wait for a list, by the publications up to the number `through`.
+  // One wait for a list, by the publications up to the position `through`.
   struct Listing {
     uint64_t through;
     bool of_patterns;
@@ -40,7 +40,7 @@ class Audience {
     return target.pattern != nullptr && patterns_ != nullptr ? *patterns_ : to_->outbox();
   }
 
-  // The number of the last publication for which both lists are complete. `last` is the newest.
+  // The position of the last publication for which both lists are complete. `last` is the newest.
   uint64_t ListedThrough(uint64_t last) {
     if (listing_ == nullptr && to_->IsListed()) listed_through_ = last;
     awaits_patterns_ = awaits_patterns_ && !patterns_->HasAll();

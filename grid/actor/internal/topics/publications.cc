@@ -57,6 +57,7 @@ void TopicItem::Complete(RecipientsContext* context) {
       report.failed.push_back({.target = target->target, .status = status});
     }
   }
+  if (again != nullptr) report = std::exchange(again, nullptr)->Merge(std::move(report));
   if (with_status) return complete(std::move(with_status), report.status());
   complete(std::move(with_report), absl::StatusOr<PublishReport>(std::move(report)));
 }
@@ -92,8 +93,8 @@ TopicItem* Publications::AdmitNext(size_t subscribers) {
   Deduct(waiting_bytes_, item.bytes);
   in_flight_bytes_ += item.bytes;
   ++in_flight_;
-  ++sequence_;
-  ++stats_.published;
+  item.position = ++admitted_;
+  ++(item.again != nullptr ? stats_.republished : stats_.published);
   return &item;
 }
 
@@ -117,7 +118,7 @@ void Publications::Return(const TopicItemPtr& item) {
   item->exceptions.clear();
   in_flight_bytes_ += item->bytes;
   ++in_flight_;
-  const auto later = [&](const TopicItemPtr& one) { return one->sequence() > item->sequence(); };
+  const auto later = [&](const TopicItemPtr& one) { return one->position > item->position; };
   unaddressed_.insert(std::ranges::find_if(unaddressed_, later), item);
 }
 

@@ -1,4 +1,4 @@
-// Publications: numbers the publications of one publisher, limits those in flight, and collects their
+// Publications: orders the publications of one publisher, limits those in flight, and collects their
 // outcomes. It knows no subscriber's queue, and runs under the publisher's lock.
 //
 //   Add --> waiting --AdmitNext--> unaddressed --OnAddressed--> queued --Report--> finished
@@ -19,6 +19,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/functional/any_invocable.h"
 #include "grid/actor/internal/send/recipients_context.h"
+#include "grid/actor/internal/topics/republication.h"
 #include "grid/actor/publisher.h"
 #include "handlers/recycling_allocator.h"
 
@@ -38,7 +39,6 @@ struct TopicItem {
   explicit TopicItem(EncodedMessage&& encoded)
       : message(std::move(encoded)), bytes(message.bytes().size()) {}
 
-  uint64_t sequence() const { return message.publication->sequence; }
   bool IsAddressedTo(const CandidatePtr& target) const {
     return std::ranges::contains(*audience, target);
   }
@@ -49,6 +49,8 @@ struct TopicItem {
 
   EncodedMessage message;
   const size_t bytes;
+  uint64_t position = 0;                 // among the publisher's admitted publications, from 1
+  std::unique_ptr<Republication> again;  // set for a message that is republished
   PublishCompletion with_report;
   SendCompletion with_status;
   bool patient = false;                       // it waits for absent subscribers
@@ -93,28 +95,28 @@ class Publications {
   Publications(const PublisherOptions& options, PublisherStats& stats, OnlyAbsent only_absent)
       : options_(options), stats_(stats), only_absent_(std::move(only_absent)) {}
 
-  uint64_t sequence() const { return sequence_; }          // the last number that was given
-  uint64_t last() const { return sequence_ + waiting(); }  // that of the newest publication
+  uint64_t admitted() const { return admitted_; }          // the last position that was given
+  uint64_t last() const { return admitted_ + waiting(); }  // that of the newest publication
   size_t waiting() const { return waiting_.size(); }
   size_t in_flight() const { return in_flight_; }
   size_t queued() const { return queued_; }  // once for each queue, also after their completion
   const Fifo& unaddressed() const { return unaddressed_; }
   bool has_finished() const { return !finished_.empty(); }
   bool has_retired() const { return !retired_.empty(); }
-  // These two consider the publications up to the number `through`.
+  // These two consider the publications up to the position `through`.
   bool HasUnfinished(uint64_t through) const {
-    return waiting() + in_flight_ > 0 && sequence_ < through + in_flight_;
+    return waiting() + in_flight_ > 0 && admitted_ < through + in_flight_;
   }
   size_t CountInNoQueue(uint64_t through) const {
     through = std::min(through, last());
-    return through - std::min<uint64_t>(through, sequence_ - unaddressed_.size());
+    return through - std::min<uint64_t>(through, admitted_ - unaddressed_.size());
   }
 
   // Whether a further publication to so many subscribers may be in flight.
   bool HasWindow(size_t subscribers) const;
   // Fails if too many wait for the window.
   absl::Status Add(const TopicItemPtr& item, size_t subscribers);
-  // Returns the publication that gets the next number, or null if none may start.
+  // Returns the publication that gets the next position, or null if none may start.
   TopicItem* AdmitNext(size_t subscribers);
   // The first unaddressed publication is in all its queues, or fails.
   void OnAddressed();
@@ -156,7 +158,7 @@ class Publications {
   Fifo waiting_, unaddressed_;
   Finished finished_;
   std::vector<TopicItemPtr> retired_;
-  uint64_t sequence_ = 0;
+  uint64_t admitted_ = 0;
   size_t waiting_bytes_ = 0, in_flight_ = 0, in_flight_bytes_ = 0, queued_ = 0;
 };
 

@@ -55,7 +55,7 @@ bool IsOnlyQueued(const TopicItem& item, Standing standing) {
 }
 
 // Whether a stop should wait for a publication in its queue that has left the window, up to the
-// number `through`.
+// position `through`.
 bool DelaysStop(TopicSubscriber& subscriber, uint64_t through, const RecipientsCore& to) {
   if (subscriber.queue.awaited() == 0 || (!subscriber.queue.HasKept() && subscriber.IsAbsent()))
     return false;
@@ -68,7 +68,7 @@ bool DelaysStop(TopicSubscriber& subscriber, uint64_t through, const RecipientsC
     const bool awaited = pending.passed && !pending.reported && !subscriber.target->here;
     const bool due =
         pending.promised || awaited || ((pending.reported || pending.passed) && receives);
-    if (due && pending.item->sequence() <= through) return true;
+    if (due && pending.item->position <= through) return true;
   }
   return false;
 }
@@ -153,7 +153,7 @@ std::optional<LocalBacklog> PublisherCore::Backlog() {
       SubscriberQueue& queue = subscriber->queue;
       size_t earlier = 0;
       for (size_t i = 0; i < queue.size(); ++i)
-        earlier += queue[i].item != nullptr && queue[i].item->sequence() <= through;
+        earlier += queue[i].item != nullptr && queue[i].item->position <= through;
       if (earlier == 0) continue;
       left.undelivered += earlier - (queue.sent() > 0);
       left.awaited |= waits_for_slow_ || DelaysStop(*subscriber, through, *to_);
@@ -174,12 +174,22 @@ TimePoint PublisherCore::Now() {
 
 // --- Into the queue ---
 
-absl::Status PublisherCore::Check(const EncodedMessage& message) const {
-  return check_.ok() ? to_->Check(message, /*one=*/false) : NotSent(check_);
+absl::Status PublisherCore::Check(const TopicItem& item) const {
+  if (!check_.ok()) return NotSent(check_);
+  if (item.again != nullptr && (item.again->publication().publisher != id_ ||
+                                item.again->publication().incarnation != incarnation_))
+    return NotSent(absl::InvalidArgumentError("report: it belongs to another publisher"));
+  return to_->Check(item.message, /*one=*/false);
+}
+
+size_t PublisherCore::GroupSegments() const {
+  if (!check_.ok() || !audience_.grouped() || !to_->selector().under().has_value()) return 0;
+  return to_->selector().under()->size() + 1;
 }
 
 void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_report,
-                            SendCompletion with_status, std::unique_ptr<AbsenceHandler> on_absent) {
+                            SendCompletion with_status, std::optional<PublishReport> again,
+                            std::unique_ptr<AbsenceHandler> on_absent) {
   const auto item =
       std::allocate_shared<TopicItem>(RecyclingAllocator<TopicItem>(), std::move(message));
   const asio::cancellation_slot slot =
@@ -188,7 +198,10 @@ void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_rep
   item->with_status = std::move(with_status);
   item->patient = on_absent != nullptr;
   item->on_absent = std::move(on_absent);
-  item->refused = Check(item->message);
+  if (again.has_value())
+    item->again =
+        std::make_unique<Republication>(*std::move(again), GroupSegments(), item->patient);
+  item->refused = Check(*item);
   if (!item->refused.ok()) return item->Complete(context_);
   item->hook = CallingHook();
   if (audience_.grouped()) item->began = context_->clock().Now();
@@ -260,8 +273,9 @@ void PublisherCore::Pump(Lock& lock) {
 void PublisherCore::Admit() {
   while (TopicItem* const item = publications_.AdmitNext(addressed_.size())) {
     ++context_->counters()[&ActorStats::gathers];
-    item->message.publication = {
-        .publisher = id_, .incarnation = incarnation_, .sequence = publications_.sequence()};
+    item->message.publication = item->again != nullptr
+                                    ? item->again->publication()
+                                    : Publication{id_, incarnation_, ++last_sequence_};
     item->message.for_all = !audience_.grouped();
     item->message.topic = audience_.topic();
     item->message.deadline = Now() + to_->policy().deadline;
@@ -273,13 +287,13 @@ void PublisherCore::Admit() {
 void PublisherCore::Address() {
   const Publications::Fifo& unaddressed = publications_.unaddressed();
   if (unaddressed.empty()) return;
-  const uint64_t listed = audience_.ListedThrough(publications_.sequence());
-  while (unaddressed.front()->sequence() <= listed) {
+  const uint64_t listed = audience_.ListedThrough(publications_.admitted());
+  while (unaddressed.front()->position <= listed) {
     if (!UpdateAudience()) {
       audience_.OnListLost();
       break;
     }
-    if (audience_.grouped() && !HasWorker()) {
+    if (audience_.grouped() && unaddressed.front()->again == nullptr && !HasWorker()) {
       if (AwaitWorker(*unaddressed.front())) return;
     } else {
       without_worker_since_.reset();
@@ -291,7 +305,7 @@ void PublisherCore::Address() {
   // Start the watch beside the lookup, because the rest of a burst would wait for a second lookup.
   if (unaddressed.size() > 1) to_->outbox().Follow();
   if (audience_.is_listing()) return;
-  audience_.BeginListing(unaddressed.front()->sequence(), publications_.sequence(),
+  audience_.BeginListing(unaddressed.front()->position, publications_.admitted(),
                          [this](Audience::Listing listing) {
                            return IfAlive(this, &PublisherCore::OnListed, listing);
                          });
@@ -301,7 +315,7 @@ void PublisherCore::OnListed(Audience::Listing listing, const absl::Status& list
   Lock lock(mutex_);
   const bool failed = !audience_.OnListed(listing, listed);
   const Publications::Fifo& unaddressed = publications_.unaddressed();
-  while (failed && !unaddressed.empty() && unaddressed.front()->sequence() <= listing.through)
+  while (failed && !unaddressed.empty() && unaddressed.front()->position <= listing.through)
     publications_.RefuseNext(listed);
   Pump(lock);
 }
@@ -337,8 +351,7 @@ bool PublisherCore::MaySkipSubscribers() const {
   constexpr size_t kSubscribersPerSkip = 32;
   if (!vanished_.empty() || skipped_passes_ >= subscribers_.size() / kSubscribersPerSkip)
     return false;
-  const Selector& selector = to_->selector();
-  const size_t segments = selector.under().has_value() ? selector.under()->size() + 1 : 0;
+  const size_t segments = GroupSegments();
   const auto is_alike = [&](const SubscriberPtr& before, const CandidatePtr& now) {
     const Target& was = before->target->target;
     if (before->by_name != nullptr || !audience_.InGroup(*now) ||
@@ -360,8 +373,7 @@ void PublisherCore::OnAddressed(const SubscriberPtr& subscriber) {
 }
 
 void PublisherCore::UpdateVanished() {
-  const Selector& selector = to_->selector();
-  const size_t segments = selector.under().has_value() ? selector.under()->size() + 1 : 0;
+  const size_t segments = GroupSegments();
   // The worker that gets each group's messages; null: one that is listed.
   std::map<std::string_view, SubscriberPtr> workers;
   for (const SubscriberPtr& subscriber : addressed_) {
@@ -405,6 +417,7 @@ void PublisherCore::Spread(TopicItem& item) {
   if (absl::Status fits = to_->CheckTargets(audience_.targets()->size()); !fits.ok()) {
     return publications_.RefuseNext(std::move(fits));
   }
+  if (item.again != nullptr) return SpreadAgain(item);
   item.audience = audience_.targets();
   for (uint32_t i = 0; i < addressed_.size(); ++i) {
     const SubscriberPtr& subscriber = addressed_[i];
@@ -434,9 +447,9 @@ void PublisherCore::SpreadTo(const SubscriberPtr& subscriber, TopicItem& item, u
     fits = outcome.ok();
     pending.reported = true;
     pending.promised = receives;
-  } else if (const SubscriberPtr other = kept ? nullptr : StandIn(*subscriber, /*present=*/true)) {
-    return Enqueue(other, publications_.Hold(pending));
   } else if (standing != Standing::kPresent) {
+    if (const SubscriberPtr other = kept ? nullptr : StandIn(*subscriber, /*present=*/true))
+      return Enqueue(other, publications_.Hold(pending));
     pending.passed = kept || standing == Standing::kAway;
     pending.absent = item.patient && standing == Standing::kOverdue;
     fits = (item.patient && receives) ||

@@ -39,18 +39,6 @@
 
 namespace grid::internal {
 
-// The handle through which the publisher of `to` reaches an actor of Kind::subscriptions.
-std::shared_ptr<RecipientsCore> HandleByName(const RecipientsCore& to, const Name& actor);
-
-// The same publication, without a copy of its body.
-inline EncodedMessage SamePublication(const std::shared_ptr<const EncodedMessage>& message) {
-  return {.type = message->type,
-          .same = message,
-          .publication = message->publication,
-          .for_all = message->for_all,
-          .topic = message->topic};
-}
-
 class PublisherCore final : public StoppingPublisher,
                             public std::enable_shared_from_this<PublisherCore> {
  public:
@@ -61,12 +49,10 @@ class PublisherCore final : public StoppingPublisher,
   ~PublisherCore();
 
   // One of the two completions is set. With `on_absent`, it also waits for absent subscribers.
+  // `again` is the report of a message that is republished.
   void Publish(EncodedMessage&& message, PublishCompletion with_report, SendCompletion with_status,
+               std::optional<PublishReport> again = std::nullopt,
                std::unique_ptr<AbsenceHandler> on_absent = nullptr);
-  void Republish(EncodedMessage&& message, PublishReport report, PublishCompletion completion);
-  // Whether the name of `gone` or its group is away, or it has a later holder not in `reached`.
-  bool ExpectsReturnOf(const Target& gone, const std::vector<Target>& reached);
-  bool grouped() const { return to_ != nullptr && audience_.grouped(); }
   PublisherStats Stats() const;
   const std::shared_ptr<RecipientsCore>& to() const { return to_; }
 
@@ -86,7 +72,9 @@ class PublisherCore final : public StoppingPublisher,
   // The time, read once for each round of Pump.
   TimePoint Now();
   void WakeAt(TimePoint at);
-  absl::Status Check(const EncodedMessage& message) const;
+  absl::Status Check(const TopicItem& item) const;
+  // The first segments of a name that say its group; 0: all of them.
+  size_t GroupSegments() const;
   void Pump(Lock& lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   void Admit();
   void Address();
@@ -98,6 +86,7 @@ class PublisherCore final : public StoppingPublisher,
   void UpdateVanished();
   // Puts the first unaddressed publication into the queues.
   void Spread(TopicItem& item);
+  void SpreadAgain(TopicItem& item);  // the same for a republished one (republish.cc)
   // OK, or why the subscriber misses `item` because it is too slow.
   absl::Status ApplySlowRule(TopicSubscriber& subscriber, const TopicItem& item);
   // Whether the node stops, and no longer waits for this queue because it overflows.
@@ -224,7 +213,7 @@ class PublisherCore final : public StoppingPublisher,
   size_t skipped_passes_ = 0;             // see MaySkipSubscribers
   std::map<std::pair<Name, uint64_t>, SubscriberPtr> subscribers_;
   std::map<std::string, MemberPtr> members_;
-  uint64_t last_slot_ = 0;
+  uint64_t last_sequence_ = 0, last_slot_ = 0;
 };
 
 }  // namespace grid::internal

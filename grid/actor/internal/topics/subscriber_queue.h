@@ -37,6 +37,13 @@ class SubscriberQueue {
     return index;
   }
   bool HasKept() { return awaited_ > 0 && items_[FirstAwaited()].kept; }
+  bool Holds(uint64_t sequence) const {
+    bool found = false;
+    items_.ForEach([&](const QueuedItem& one) {
+      found |= one.item != nullptr && one.item->message.publication->sequence == sequence;
+    });
+    return found;
+  }
   // The subscriber is busy with the first message, so that one does not count.
   bool IsFull(const TopicItem& next, const PublisherOptions& options) const {
     if (size() <= 1) return false;

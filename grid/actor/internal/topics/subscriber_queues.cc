@@ -19,6 +19,14 @@ constexpr std::chrono::seconds kStalledAfter{1};
 // second limit applies if the former member has failed.
 constexpr std::chrono::milliseconds kLongestHold{3'000}, kLongestHoldIfAbsent{250};
 
+// The handle through which the publisher of `to` reaches an actor of Kind::subscriptions.
+std::shared_ptr<RecipientsCore> HandleByName(const RecipientsCore& to, const Name& actor) {
+  CallPolicy policy = to.policy();
+  // The directory may report a marker before the membership reports its host.
+  policy.wait_for_holder |= policy.hand_over.count() > 0;
+  return RecipientsCore::Make(to.context().shared_from_this(), actor.text(), policy, to.from());
+}
+
 }  // namespace
 
 // --- Queues ---
@@ -115,7 +123,7 @@ Standing PublisherCore::StandingOf(const TopicSubscriber& subscriber) {
 
 void PublisherCore::Enqueue(const SubscriberPtr& subscriber, QueuedItem pending, bool kept) {
   pending.kept = kept;
-  if (subscriber->first == 0) subscriber->first = pending.item->sequence();
+  if (subscriber->first == 0) subscriber->first = pending.item->position;
   subscriber->queue.Push(pending);
   if (subscriber->queue.awaited() == 1) BeginNext(*subscriber);
   MarkReady(subscriber);
@@ -237,7 +245,7 @@ SubscriberPtr PublisherCore::StandIn(const TopicSubscriber& subscriber, bool pre
 SubscriberPtr PublisherCore::ExpectedStandIn(const Name& worker) {
   if (!audience_.grouped() || IsNameOfPattern(worker.text()) || !to_->selector().under())
     return nullptr;
-  const size_t segments = to_->selector().under()->size() + 1;
+  const size_t segments = GroupSegments();
   const std::string_view group = GroupOf(worker, segments);
   for (const auto& [key, other] : subscribers_) {
     if (other->presence.expected() && GroupOf(key.first, segments) == group && IsAway(*other))
@@ -370,7 +378,7 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
   next->queue.MoveToBack(later);
   const bool more_may_follow = subscriber.queue.awaited() > 0 || subscriber.held_until.has_value();
   if (more_may_follow && may_hold && subscriber.successor == nullptr) {
-    if (next->first == 0) next->first = publications_.sequence();
+    if (next->first == 0) next->first = publications_.admitted();
     next->held_until = Now() + (subscriber.IsAbsent() ? kLongestHoldIfAbsent : kLongestHold);
     subscriber.successor = std::move(next);
     WakeAt(Now() + kHealthCheck);
@@ -407,7 +415,7 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
     // that this one has not handled. The list can be stale while the directory is incomplete.
     replaced |= holder->target.member == target.member && !queue.empty() &&
                 queue[0].index != TopicItem::kUnlisted && queue[0].item->IsAddressedTo(holder) &&
-                SubscriberOf(holder)->first == queue[0].item->sequence();
+                SubscriberOf(holder)->first == queue[0].item->position;
     successor = std::move(holder);
   }
   // A new holder that fails to start is missing too, but its name is still expected.

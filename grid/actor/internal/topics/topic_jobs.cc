@@ -48,6 +48,8 @@ absl::Status PublisherCore::NoWorkerError() const {
 void PublisherCore::ReturnUnreceivedJobs(Publications::Finished& finished) {
   const auto returned = [this](const TopicItemPtr& job) {
     if (!job->refused.ok() || job->HasReceiver() || !TakeBack(*job)) return false;
+    if (job->again != nullptr && job->again->HasReceiver()) return false;
+    job->again = nullptr;  // no group has done it, so any worker may
     if (carrier_ == nullptr) {
       job->refused = SystemStoppedError();
       return false;

@@ -32,6 +32,15 @@ absl::StatusOr<std::optional<TopicAck>> AckIn(const ReadResult& read, bool needs
   return ack;
 }
 
+// The same publication, without a copy of its body.
+EncodedMessage SamePublication(const std::shared_ptr<const EncodedMessage>& message) {
+  return {.type = message->type,
+          .same = message,
+          .publication = message->publication,
+          .for_all = message->for_all,
+          .topic = message->topic};
+}
+
 // The message of `item` as one request carries it.
 EncodedMessage ForRequest(const RecipientsCore& to, const TopicItemPtr& item, uint64_t call,
                           TimePoint deadline) {
@@ -168,7 +177,7 @@ void PublisherCore::SendSingly(TopicMember& member, const Subscribers& ready) {
     std::vector<Target> targets = {};
     std::vector<std::unique_ptr<OutcomeSink>> sinks = {};
   };
-  std::map<std::pair<uint64_t, uint64_t>, Group> groups;  // by sequence and call
+  std::map<std::pair<uint64_t, uint64_t>, Group> groups;  // by position and call
   for (const SubscriberPtr& subscriber : ready) {
     if (subscriber->by_name != nullptr) {
       SendByName(subscriber);
@@ -183,7 +192,7 @@ void PublisherCore::SendSingly(TopicMember& member, const Subscribers& ready) {
       SendRequest(subscriber);
       continue;
     }
-    const std::pair key(first.item->message.publication->sequence, first.call);
+    const std::pair key(first.item->position, first.call);
     auto at = groups.find(key);
     if (at == groups.end()) {
       Group added{ForRequest(*to_, first.item->self, first.call, subscriber->deadline)};

@@ -139,7 +139,7 @@ struct TopicSubscriber {
 
   SubscriberPresence presence = {};
   bool ready = false;                            // it is in TopicMember::ready
-  uint64_t first = 0;                            // the number of its first message; 0: it is unused
+  uint64_t first = 0;                            // the position of its first message; 0: unused
   std::shared_ptr<RecipientsCore> by_name = {};  // set for an actor of Kind::subscriptions
   BacklogShare share = {};                       // see FitsAcrossTopics
   std::array<absl::Status, 2> absent_errors = {};  // see AbsentError; OK until first used

@@ -74,8 +74,12 @@ TEST_F(PublisherTest, Republish_GoesToThoseThatHaveFailed_UnderTheSameNumber) {
   };
   Published report = Publish(publisher, 5);
   ASSERT_EQ(report->failed.size(), 2u);
-  post_->script = AnswerOne();
   // One of them has left, and another one has come since.
+  post_->script = [](const FakeCarrier::Sent& sent) -> std::optional<LetterOutcome> {
+    if (sent.target.name.key() != "2") return Number(1);
+    return internal::WithFate(NoSuchTargetError("r/k/2", sent.target.epoch, 0),
+                              internal::TargetFate::kEnded);
+  };
   held[2] = Registration();
   const Registration late = Register("m9", "r/k/9");
   EXPECT_EQ(Publish(publisher)->publication.sequence, 2u);
