@@ -1,11 +1,12 @@
 """Node.subscribe."""
 import itertools
+import pathlib
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import grid
-from programs import LIMIT, until
+from programs import LIMIT, free_address, gridctl, until
 
 BLOCK = grid.Handler[grid.Raw, None](name="block")
 MEBIBYTE = bytes(1 << 20)
@@ -47,6 +48,28 @@ def test_a_lossy_reader_delays_no_publisher(cluster: grid.Node) -> None:
         while read + missed < 150:
             read, missed = read + 1, missed + next(messages).missed
         assert missed > 0 and read + missed == 150
+
+
+def test_a_reader_learns_of_a_gap_in_order(tmp_path: pathlib.Path) -> None:
+    address, members, operators = free_address(), tmp_path / "members", tmp_path / "operators"
+    members.write_text("the-token-of-the-members")
+    operators.write_text("the-token-of-the-operators")
+    seen: list[object] = []
+    with grid.Node(local=address, directory="hosted", token_file=members, operator_token_file=operators,
+                   start_timeout=LIMIT) as node:
+        def on_gap() -> None:
+            seen.append("gap")
+            node.publish("gaps/all", "item", "after")
+
+        with node.subscribe("gaps/all", on_gap=on_gap) as messages:
+            node.publish("gaps/all", "item", "before")
+            # A flush ends the member's lease.
+            gridctl("flush", "--confirm", "--remote", address, "--token-file", operators, "--timeout", "60s")
+            for message in itertools.islice(messages, 2):
+                seen.append(message.value)
+        with pytest.raises(TypeError, match="on_gap"):
+            node.subscribe("gaps/all", on_gap=1)  # type: ignore[arg-type]
+    assert seen == ["before", "gap", "after"]
 
 
 def test_a_definition_decides_the_format(cluster: grid.Node) -> None:

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import functools
+import inspect
 import logging
 import math
 import os
@@ -24,7 +25,7 @@ from ._kinds import HostedKind
 from ._operations import Handle, Operation, Until, awaited, block, blocking, wait
 from ._plugins import Additions, Plugins
 from ._recipients import Recipients
-from ._streams import AsyncStream, Opened, Stream
+from ._streams import SKIPPED, AsyncStream, Opened, Stream
 from ._values import ANY, Form, Handler, message_type
 from ._workers import stopping_epoch, unless_deadlocked, workers
 
@@ -32,6 +33,7 @@ _STOP_SIGNALS = signal.SIGINT, signal.SIGTERM
 _SUBSCRIBE = 245
 _CONFIRMATION_SECONDS = 2.0
 _UNDEFINED = Form(limited=True)
+OnGap = Callable[[], object] | None
 
 
 class Message(NamedTuple):
@@ -46,13 +48,23 @@ class Message(NamedTuple):
     missed: int
 
 
-def _take_publications(stream: Handle) -> list[dict[bytes, Any]]:
-    """Leaves out the confirmation, which has no type. A body is packed as text, so unpack all texts as bytes."""
-    unpacked = (msgpack.unpackb(message, raw=True) for message in _native.take_messages(stream))
-    return [fields for fields in unpacked if fields[b"type"]]
+def _take_publications(stream: Handle) -> list[dict[bytes, Any] | None]:
+    """None stands for a gap. Leaves out the confirmation, which has no type."""
+    taken: list[dict[bytes, Any] | None] = []
+    for message in _native.take_messages(stream):
+        fields = msgpack.unpackb(message, raw=True)  # a body is packed as text, so unpack all texts as bytes
+        if fields.get(b"gap"):
+            taken.append(None)
+        if fields[b"type"]:
+            taken.append(fields)
+    return taken
 
 
-def _message_of(forms: dict[str, Form], fields: dict[bytes, Any]) -> Message:
+def _message_of(forms: dict[str, Form], on_gap: OnGap, fields: dict[bytes, Any] | None) -> object:
+    if fields is None:
+        if on_gap is not None:
+            on_gap()
+        return SKIPPED
     name, value = fields[b"type"].decode(errors="surrogateescape"), fields[b"body"]
     try:
         value = forms.get(name, _UNDEFINED).decode(value)
@@ -140,12 +152,14 @@ class Node(Endpoint):
         step = _native.publish, backend.node, topic, name, signature.request.encode(value), stopping_epoch()
         yield from unless_deadlocked(step, backend.name, topic, name)
 
-    def subscribe(self, topic: str, *definitions: Handler[Any, Any], lossy: bool = False) -> Stream[Message]:
+    def subscribe(self, topic: str, *definitions: Handler[Any, Any], lossy: bool = False,
+                  on_gap: OnGap = None) -> Stream[Message]:
         """Returns the publications of a topic or a pattern from now on. `definitions` decode those of their names.
 
         Publishers wait for a reader that is 64 MiB behind. With `lossy`, the reader misses messages instead.
+        A read calls `on_gap` where messages may be missing because the member had lost its lease.
         """
-        return Stream(functools.partial(self._subscribe, topic, definitions, lossy))
+        return Stream(functools.partial(self._subscribe, topic, definitions, lossy, on_gap))
 
     def handle(self, handler: Handler[Any, Any], *,
                max_concurrent: int | None = None) -> Callable[[Function], Function]:
@@ -267,7 +281,10 @@ class Node(Endpoint):
         self._receivers.update(kinds)
         _native.host(backend.node, [kind.native for kind in kinds], version, backend.start_begun)
 
-    def _subscribe(self, topic: str, definitions: tuple[Handler[Any, Any], ...], lossy: bool) -> Operation[Opened]:
+    def _subscribe(self, topic: str, definitions: tuple[Handler[Any, Any], ...], lossy: bool,
+                   on_gap: OnGap) -> Operation[Opened]:
+        if not (on_gap is None or callable(on_gap)) or inspect.iscoroutinefunction(on_gap):
+            raise TypeError(f"on_gap: expected a plain function, not {on_gap!r}")
         if not all(isinstance(definition, Handler) and definition.name for definition in definitions):
             raise TypeError("subscribe: expected grid.Handler objects with names after the topic")
         forms = {name: signature.request for name, signature in map(message_type, definitions)}
@@ -275,10 +292,10 @@ class Node(Endpoint):
             raise TypeError(f"topic: expected a str, not {type(topic).__name__}")
         backend = yield from self._start()
         member = backend.destination(backend.name if self._is_member else "")
-        body = ANY.encode({"path": topic, "confirm": True, "lossless": not lossy})
+        body = ANY.encode({"path": topic, "confirm": True, "lossless": not lossy, "gaps": on_gap is not None})
         native = yield from when_connected((_native.open_stream, member, _SUBSCRIBE, body, False, math.inf, None))
         yield Until(time.monotonic() + _CONFIRMATION_SECONDS, (_native.await_messages, native))
-        return Opened(native, functools.partial(_message_of, forms), None, self, _take_publications,
+        return Opened(native, functools.partial(_message_of, forms, on_gap), None, self, _take_publications,
                       inherits_deadline=False)
 
 
@@ -295,6 +312,7 @@ class AsyncNode:
     reload = awaited(Node.reload)
     close = awaited(Node.close)
 
-    def subscribe(self, topic: str, *definitions: Handler[Any, Any], lossy: bool = False) -> AsyncStream[Message]:
+    def subscribe(self, topic: str, *definitions: Handler[Any, Any], lossy: bool = False,
+                  on_gap: OnGap = None) -> AsyncStream[Message]:
         """As Node.subscribe. The subscription begins at `async with`, or at the first read."""
-        return AsyncStream(functools.partial(self._blocking._subscribe, topic, definitions, lossy))
+        return AsyncStream(functools.partial(self._blocking._subscribe, topic, definitions, lossy, on_gap))

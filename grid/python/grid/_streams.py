@@ -13,6 +13,7 @@ from ._values import Form
 from ._workers import deadline_of
 
 Item = TypeVar("Item", covariant=True)
+SKIPPED = object()  # Opened.decode returns it for a message that the reader does not get
 _WRITES_PER_WAIT = 64  # so that a writer lets other tasks run, and notices its handler's deadline
 _SECONDS_PER_WAIT = 0.005  # the same for a task that computes between its writes
 
@@ -141,9 +142,10 @@ class Stream(BaseStream[Item]):
         return self
 
     def __next__(self) -> Item:
-        if not (self._arrived and self._process is _endpoint.process) and not block(self._fill()):
-            raise StopIteration
-        return self._decode(self._arrived.popleft())
+        while (self._arrived and self._process is _endpoint.process) or block(self._fill()):
+            if (item := self._decode(self._arrived.popleft())) is not SKIPPED:
+                return item
+        raise StopIteration
 
     def __enter__(self) -> "Stream[Item]":
         return self
@@ -171,9 +173,10 @@ class AsyncStream(BaseStream[Item]):
         return self
 
     async def __anext__(self) -> Item:
-        if not (self._arrived and self._process is _endpoint.process) and not await wait(self._fill()):
-            raise StopAsyncIteration
-        return self._decode(self._arrived.popleft())
+        while (self._arrived and self._process is _endpoint.process) or await wait(self._fill()):
+            if (item := self._decode(self._arrived.popleft())) is not SKIPPED:
+                return item
+        raise StopAsyncIteration
 
     async def __aenter__(self) -> "AsyncStream[Item]":
         await wait(self._open())
