@@ -16,12 +16,14 @@
 #include "handlers/single_handler.h"
 #include "tests/live/default_pair.h"
 #include "tests/live/embedding_kit.h"
+#include "tests/sanitized.h"
 #include "tests/temp_dir.h"
 
 namespace grid::live {
 namespace {
 
 TEST(PollingThreads, BothEndsTryItByDefault_AndTheirMetersKnow) {
+  if (kSanitized) GTEST_SKIP() << "the calls are further apart than PollTrial::kLongestGap";
   constexpr SingleHandler<int, int> kMirror{HandlerId{1}};
   DefaultPair pair;
   ASSERT_TRUE(kMirror.Register(*pair.server, [](int number) { return number; }).ok());
