@@ -140,7 +140,7 @@ class ActorCell final : public ResidentBox {
   bool has_stop_hook() const { return launched_ && actor_->stop_hook_ != nullptr; }
   // These two are for any thread, once the actor has stopped.
   // kDataLoss if the stop hook has failed or was skipped.
-  const absl::Status& stop_hook_error() const { return stop_hook_error_; }
+  absl::Status StopHookError();
   // Whether it has ended in order to move, as a subscriber with an exclusive name.
   bool moves_as_subscriber() const { return moves_as_subscriber_; }
   void MarkMovingSubscriber() { moves_as_subscriber_ = true; }
@@ -261,8 +261,7 @@ class ActorCell final : public ResidentBox {
   std::atomic<bool> wants_early_permit_{false}, has_early_permit_{false};
   // Nothing but a lost lease has killed the actor, and its hook is fenced. Changed with the lock.
   std::atomic<bool> hook_survives_{false};
-  std::atomic<bool> moves_as_subscriber_{false};
-  absl::Status stop_hook_error_;
+  std::atomic<bool> moves_as_subscriber_{false}, stop_hook_failed_{false};
 
   // Only for prefetching, so they may be out of date.
   std::atomic<const void*> last_actor_{nullptr}, last_behaviour_{nullptr};

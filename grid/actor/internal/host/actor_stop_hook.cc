@@ -138,7 +138,7 @@ void ActorCell::OnStopHookEnd(const absl::Status& status) {
       absl::StrCat(name().text(), ": the stop hook failed: ", status.ToString());
   runtime_->failed_stop_hook.Set(text);
   Count(runtime_->counters[&ActorStats::stop_hooks_failed]);
-  stop_hook_error_ = absl::DataLossError(text);
+  stop_hook_failed_ = true;
   if (stopping() == Stopping::kKill) {
     // With a limit, because a lost lease kills all actors at once.
     answers_->Log(LogLevel::kError, "the stop hook failed", status.ToString());
@@ -146,9 +146,17 @@ void ActorCell::OnStopHookEnd(const absl::Status& status) {
     // Without a limit, because this line may be the only record of a lost state.
     runtime_->log->Log(LogLevel::kError, "actor " + text);
     std::lock_guard lock(mutex_);
-    why_.Update(stop_hook_error_);
+    why_.Update(absl::DataLossError(text));
   }
   Finish();
+}
+
+absl::Status ActorCell::StopHookError() {
+  if (!stop_hook_failed_) return absl::OkStatus();
+  absl::Status cause = why();
+  if (absl::IsDataLoss(cause)) return cause;
+  return absl::DataLossError(absl::StrCat(name().text(), ": the stop hook did not finish",
+                                          cause.ok() ? "" : ": ", cause.message()));
 }
 
 }  // namespace grid::internal

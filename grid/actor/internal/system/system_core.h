@@ -170,7 +170,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void OnSubscriptionEnded(const std::shared_ptr<Resident>& resident);
   std::shared_ptr<Resident> Find(const Name& name, uint64_t epoch) const;
   // Gets OK or kNotFound, and the cell of an actor that has stopped.
-  using EndFunction = absl::AnyInvocable<void(absl::Status found, const ActorCell* ended)>;
+  using EndFunction = absl::AnyInvocable<void(absl::Status found, ActorCell* ended)>;
   // Returns the actor, or null if it is not here. Calls `done` when it has ended, on the control thread.
   std::shared_ptr<Resident> AwaitEnd(const Name& name, uint64_t epoch, EndFunction done);
   std::shared_ptr<ResidentBox> FencedPredecessor(const Target& next) const;
