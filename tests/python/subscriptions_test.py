@@ -1,4 +1,5 @@
 """Node.subscribe."""
+import asyncio
 import itertools
 import pathlib
 from concurrent.futures import ThreadPoolExecutor
@@ -92,3 +93,30 @@ def test_a_value_that_would_take_far_more_memory_than_its_size_stays_bytes(clust
     with cluster.subscribe("dense/all") as messages:
         cluster.publish("dense/all", BLOCK, maps)
         assert type(next(messages).value) is bytes
+
+
+def test_only_publications_of_hooks_are_marked_as_such(member: grid.Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    marked, publish = {}, grid._native.publish
+
+    def record(reply, node, topic, message, body, epoch):
+        marked[message] = epoch > 0
+        return publish(reply, node, topic, message, body, epoch)
+
+    class User(grid.Actor):
+        async def on_start(self):
+            await self.node.aio.publish("room", "start")
+            self.task = asyncio.create_task(self.node.aio.publish("room", "task"))
+
+        @grid.on("say")
+        async def say(self, _):
+            await self.task
+            await self.node.aio.publish("room", "handler")
+
+        def on_stop(self):
+            self.node.publish("room", "stop")
+
+    monkeypatch.setattr(grid._native, "publish", record)
+    member.host("a/user", User)
+    with member:
+        member.actor("a/user/1").call("say")
+    assert marked == {"start": True, "task": False, "handler": False, "stop": True}

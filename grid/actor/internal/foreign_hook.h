@@ -10,7 +10,7 @@
 namespace grid::internal {
 
 // Runs `function`, whose publications count as those of a hook of the actor with this epoch. 0 is no actor.
-void RunAsStopHook(uint64_t epoch, absl::FunctionRef<void()> function);
+void RunAsHook(uint64_t epoch, absl::FunctionRef<void()> function);
 // The epoch of the actor whose hook is the caller, or 0.
 uint64_t CallingHook();
 

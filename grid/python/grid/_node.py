@@ -27,7 +27,7 @@ from ._plugins import Additions, Plugins
 from ._recipients import Recipients
 from ._streams import SKIPPED, AsyncStream, Opened, Stream
 from ._values import ANY, Form, Handler, message_type
-from ._workers import stopping_epoch, unless_deadlocked, workers
+from ._workers import hook_epoch, unless_deadlocked, workers
 
 _STOP_SIGNALS = signal.SIGINT, signal.SIGTERM
 _SUBSCRIBE = 245
@@ -149,7 +149,7 @@ class Node(Endpoint):
         """Sends a message to the subscribers of a topic, and waits until they have acknowledged it."""
         name, signature = message_type(message)
         backend = yield from self._start()
-        step = _native.publish, backend.node, topic, name, signature.request.encode(value), stopping_epoch()
+        step = _native.publish, backend.node, topic, name, signature.request.encode(value), hook_epoch()
         yield from unless_deadlocked(step, backend.name, topic, name)
 
     def subscribe(self, topic: str, *definitions: Handler[Any, Any], lossy: bool = False,

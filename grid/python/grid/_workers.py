@@ -33,7 +33,7 @@ _ROUNDING = 0.001  # the wire rounds a timeout up, and each hop would otherwise 
 class Context:
     """The call or message that a handler serves. `caller` is the name that the calling process has given itself."""
 
-    _stopping_epoch = 0  # of the actor, during its on_stop
+    _hook_epoch = 0  # of the actor, during its on_start or on_stop
 
     def __init__(self, job: Handle, caller: str, metadata: list[tuple[str, str]], deadline: float) -> None:
         self.caller, self.metadata = caller, dict(metadata)
@@ -43,6 +43,10 @@ class Context:
     def cancelled(self) -> bool:
         """Whether the caller has stopped waiting."""
         return bool(_native.is_cancelled(self._job))
+
+    def _end(self) -> None:
+        """Frees the tasks that outlive the handler from its rules."""
+        self._deadline, self._hook_epoch = math.inf, 0
 
 
 _current: contextvars.ContextVar[Context | None] = contextvars.ContextVar("grid", default=None)
@@ -57,9 +61,9 @@ def context() -> Context:
     return running
 
 
-def stopping_epoch() -> int:
-    """The epoch of the actor whose on_stop is the caller, or 0."""
-    return 0 if (running := _current.get()) is None else running._stopping_epoch
+def hook_epoch() -> int:
+    """The epoch of the actor whose on_start or on_stop is the caller, or 0."""
+    return 0 if (running := _current.get()) is None else running._hook_epoch
 
 
 def deadline_of(timeout: float | None) -> float:
@@ -166,7 +170,7 @@ class Job:
             _async_actor_jobs.discard(weakref.ref(self))
 
     def _end_task(self, respond: Callable[[Any], None], outcome: object) -> None:
-        self._context._deadline = math.inf  # at once, because the tasks that it has made run next
+        self._context._end()  # at once, because the tasks that it has made run next
         if self._actor is None:
             return respond(outcome)
         self._loop.call_soon(respond, bytes(outcome) if isinstance(outcome, (bytearray, memoryview)) else outcome)
@@ -176,7 +180,7 @@ class Job:
         task.cancel()
 
     def _answer(self, response: object) -> None:
-        self._context._deadline = math.inf  # for the tasks that outlive the handler
+        self._context._end()
         try:
             _native.answer(self._context._job, response)
         except Exception as error:  # the response is no buffer
@@ -193,7 +197,7 @@ class Job:
 
 
 def fail(context: Context, error: Error, rejected: bool = False) -> None:
-    context._deadline = math.inf
+    context._end()
     code = CLASSES.index(next((kind for kind in CLASSES if isinstance(error, kind)), Unknown)) + 1
     details = {url: data.decode(errors="surrogateescape") for url, data in error.details.items()}
     _native.fail(context._job, code, str(error).encode(errors="backslashreplace").decode(), details, rejected)

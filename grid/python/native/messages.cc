@@ -78,8 +78,8 @@ CancelHandle Deliver(ReplyTo reply, const std::shared_ptr<Recipients>& recipient
 }
 
 void Publish(ReplyTo reply, const NodeHandle& node, const std::string& topic,
-             const std::string& type, const Borrowed& value, uint64_t stopping_epoch) {
-  internal::RunAsStopHook(stopping_epoch, [&] {
+             const std::string& type, const Borrowed& value, uint64_t hook_epoch) {
+  internal::RunAsHook(hook_epoch, [&] {
     node->Topic(topic).Send(TypeNamed(type), Encoded{value.view()}, std::move(reply));
   });
 }

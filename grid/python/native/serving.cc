@@ -125,7 +125,7 @@ class PythonActor final : public Actor {
 
   asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
     const auto state = std::make_shared<SavedState>(store_, context.name(), context.epoch());
-    std::pair start(start_, state);
+    std::pair start(std::pair(start_, state), static_cast<int64_t>(context.epoch()));
     const absl::Status started = co_await RunHook(context, "on_start", std::move(start));
     co_return state->WithFenceOfLoad(started);
   }

@@ -114,7 +114,7 @@ void ActorCell::RunStopHook() {
       status = absl::DeadlineExceededError(absl::StrCat(
           "the limit ActorOptions::stop_timeout is ", self->options_.stop_timeout.count(), " ms"));
     }
-    RunAsStopHook(0, [&] { self->OnStopHookEnd(status); });
+    RunAsHook(0, [&] { self->OnStopHookEnd(status); });
   };
   asio::co_spawn(HookExecutor(), AwaitStopHook(),
                  asio::bind_cancellation_slot(lane->slot(), std::move(ended)));

@@ -40,8 +40,8 @@ class MarkingExecutor {
   void execute(Function function) const {
     strand_.execute([weak = cell_, function = std::move(function)]() mutable {
       const std::shared_ptr<ActorCell> cell = weak.lock();
-      RunAsStopHook(cell != nullptr && cell->runs_hook() ? cell->epoch() : 0,
-                    [&] { std::move(function)(); });
+      RunAsHook(cell != nullptr && cell->runs_hook() ? cell->epoch() : 0,
+                [&] { std::move(function)(); });
     });
   }
   bool operator==(const MarkingExecutor& other) const noexcept { return strand_ == other.strand_; }
@@ -53,7 +53,7 @@ class MarkingExecutor {
 
 }  // namespace
 
-void RunAsStopHook(uint64_t epoch, absl::FunctionRef<void()> function) {
+void RunAsHook(uint64_t epoch, absl::FunctionRef<void()> function) {
   const absl::Cleanup reset = [outer = std::exchange(calling_hook, epoch)] {
     calling_hook = outer;
   };

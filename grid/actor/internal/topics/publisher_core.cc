@@ -220,7 +220,7 @@ void PublisherCore::Publish(EncodedMessage&& message, PublishCompletion with_rep
   // Another thread may be in Pump, and the queue is only for those beyond the window.
   Admit();
   if (item->hook == 0) return Pump(lock);
-  RunAsStopHook(0, [&] { Pump(lock); });  // the completions of other publications are no hooks
+  RunAsHook(0, [&] { Pump(lock); });  // the completions of other publications are no hooks
 }
 
 void PublisherCore::Pump(Lock& lock) {
