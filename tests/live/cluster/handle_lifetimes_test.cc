@@ -331,7 +331,7 @@ TEST_F(NodeDestructorTest, AbandonsAnEndlessChainOfPostsWithoutActorThreads) {
   std::promise<void> posting;
   std::unique_ptr<Node> member = StartMember(/*actor_threads=*/0);
   const ActorFactory factory = internal::SubscriberFactory(
-      kNumberBatch, [&posting](const std::vector<int>&, ActorContext& context) {
+      kNumberBatch, {}, [&posting](const std::vector<int>&, ActorContext& context) {
         PostForEver(context.executor());
         posting.set_value();
         return absl::OkStatus();
