@@ -142,8 +142,10 @@ class ActorCell final : public ResidentBox {
   // kDataLoss if the stop hook has failed or was skipped.
   absl::Status StopHookError();
   // Whether it has ended in order to move, as a subscriber with an exclusive name.
-  bool moves_as_subscriber() const { return moves_as_subscriber_; }
-  void MarkMovingSubscriber() { moves_as_subscriber_ = true; }
+  bool moves_as_subscriber() const {
+    return ending() == Ending::kMoves && options_.holding == Holding::kExclusive && is_subscriber();
+  }
+  using ResidentBox::SetSubscriber;  // also for an actor that moves with subscriptions
   void StopSelf(StopMode mode) {
     SetEnding(Ending::kOnPurpose);
     runtime_->stop_self != nullptr ? runtime_->stop_self(mode) : Stop(mode);
@@ -261,7 +263,7 @@ class ActorCell final : public ResidentBox {
   std::atomic<bool> wants_early_permit_{false}, has_early_permit_{false};
   // Nothing but a lost lease has killed the actor, and its hook is fenced. Changed with the lock.
   std::atomic<bool> hook_survives_{false};
-  std::atomic<bool> moves_as_subscriber_{false}, stop_hook_failed_{false};
+  std::atomic<bool> stop_hook_failed_{false};
 
   // Only for prefetching, so they may be out of date.
   std::atomic<const void*> last_actor_{nullptr}, last_behaviour_{nullptr};
