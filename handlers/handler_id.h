@@ -99,6 +99,20 @@ class HandlerId {
   const char* name_ = nullptr;
 };
 
+namespace internal {
+// Programs number their own handlers from 1 or 256 on.
+inline constexpr int kFirstDerived = 16384;
+
+// The id of a method, from the 64-bit FNV-1a hash of its full name. This can't change, because the ends of a
+// connection may be of different releases.
+constexpr int DerivedId(std::string_view method) {
+  uint64_t hash = 0xcbf29ce484222325;
+  for (const char c : method) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3;
+  const uint32_t folded = static_cast<uint32_t>(hash >> 32) ^ static_cast<uint32_t>(hash);
+  return kFirstDerived + static_cast<int>(folded % (HandlerId::kMax + 1 - kFirstDerived));
+}
+}  // namespace internal
+
 }  // namespace grid
 
 #endif  // GRID_HANDLERS_HANDLER_ID_H_

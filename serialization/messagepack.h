@@ -11,6 +11,8 @@
 //   };                                                          // and go. MSGPACK_DEFINE: an
 //                                                               // array, by position
 //
+// With C++26's reflection, an aggregate needs no macro, and is sent as MSGPACK_DEFINE_MAP of all its fields.
+//
 // grid/docs/serialization.md lists all types and encodings. A field of another type is a compile
 // error where its class is defined. Include this header, or that of a typed handler, before the
 // definition.
@@ -44,6 +46,9 @@
 #include "serialization/internal/messagepack_readers.h"
 #include "serialization/internal/messagepack_types.h"
 #include "serialization/messagepack_define.h"
+#ifdef __cpp_impl_reflection
+#include "serialization/internal/reflected_fields.h"
+#endif
 
 namespace grid {
 
@@ -60,6 +65,8 @@ using Array = std::vector<T>;
 template <typename T>
 inline constexpr bool kListsAllFields =
     internal::ListsAllFields<T>(decltype(std::declval<const T&>().msgpack_listed())());
+template <internal::Reflected T>
+inline constexpr bool kListsAllFields<T> = true;
 
 // MessagePack for T, even if Codec<T> is specialised.
 template <typename T>

@@ -227,7 +227,7 @@ struct Reuser<T> {
   }
   static size_t Trim(T& value) {
     FieldTrimmer trimmer{value, 0};
-    value.msgpack_read(trimmer);
+    ReadFields(value, trimmer);
     return trimmer.bytes;
   }
 
@@ -267,7 +267,7 @@ struct Reuser<T> {
     template <typename Reader>
     [[gnu::always_inline]] void msgpack_pack(Reader& reader) const {
       FieldMatcher<Reader> matcher{reader, value, donor};
-      value.msgpack_read(matcher);
+      ReadFields(value, matcher);
     }
 
     T& value;

@@ -65,15 +65,6 @@ void Collect(const FileDescriptor* file, std::set<const FileDescriptor*>& seen,
 
 }  // namespace
 
-int DerivedId(std::string_view full_name) {
-  uint64_t hash = 0xcbf29ce484222325;
-  for (const char c : full_name) {
-    hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3;
-  }
-  const uint32_t folded = static_cast<uint32_t>(hash >> 32) ^ static_cast<uint32_t>(hash);
-  return kFirstDerived + static_cast<int>(folded % (HandlerId::kMax + 1 - kFirstDerived));
-}
-
 std::optional<uint64_t> MaxLengthOf(const MethodDescriptor& method) {
   const std::optional<uint64_t> own = OptionOf(method.options(), kMaxLengthOption);
   return own.has_value() ? own : OptionOf(method.service()->options(), kMaxLengthOption);

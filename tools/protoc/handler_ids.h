@@ -1,10 +1,5 @@
 // Handler ids of the methods in .proto files: the option (grid.handler_id), or else an id derived
-// from the method's full name.
-//
-// A derived id is kFirstDerived plus the method's hash modulo the number of ids from there to
-// HandlerId::kMax. The hash is 64-bit FNV-1a over the full name, "shop.Cart.Add", its halves
-// combined by exclusive or. Both ends of a connection may be of different releases, so this can't
-// change.
+// from the method's full name, such as "shop.Cart.Add".
 #ifndef GRID_TOOLS_PROTOC_HANDLER_IDS_H_
 #define GRID_TOOLS_PROTOC_HANDLER_IDS_H_
 
@@ -17,13 +12,11 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "handlers/handler_id.h"
 
 namespace grid::protoc {
 
-// Programs number their own handlers from 1 or 256 on.
-inline constexpr int kFirstDerived = 16384;
-
-int DerivedId(std::string_view full_name);
+using internal::DerivedId;
 
 int HandlerIdOf(const google::protobuf::MethodDescriptor& method);
 // False: its id is derived.

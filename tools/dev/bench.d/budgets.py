@@ -39,6 +39,10 @@ ALLOCATIONS = {
 INSTRUCTIONS = 5200
 BATCH = 256  # calls in each iteration of that benchmark
 
+# Of a call by reflection, over those of the same call with a macro and a SingleHandler.
+REFLECTION = 1.05
+REFLECTED_CALLS = {"a listing": 0, "a small call": 16, "an argument of 1 MiB": 1 << 20}
+
 Count = tuple[str, float, float]  # what was counted, the count per call, and the budget
 
 
@@ -59,10 +63,20 @@ def allocations(settings: running.Settings) -> Iterator[Count]:
         yield f"allocations, {case.load}", allocations_of(case, budget, settings), budget
 
 
+def remote_instructions(size: int, reflected: bool, settings: running.Settings) -> int:
+    name = f"Counted/bytes:{size}/reflected:{int(reflected)}"
+    few, many = (counting.instructions_of(loads.micro("", "remote_bench", f"{name}/iterations:{count}"), settings)[0]
+                 for count in (20, 220))
+    return many - few
+
+
 def instructions(settings: running.Settings) -> Iterator[Count]:
     few, many = (counting.instructions_of(loads.micro("", "session_bench", f"Counted/.*/iterations:{count}"),
                                           settings)[0] for count in (100, 200))
     yield "instructions, two sessions without I/O", (many - few) / (100 * BATCH), INSTRUCTIONS
+    for call, size in REFLECTED_CALLS.items():
+        yield (f"instructions with reflection over those without, {call}",
+               remote_instructions(size, True, settings) / remote_instructions(size, False, settings), REFLECTION)
 
 
 def main() -> int:

@@ -1,0 +1,27 @@
+// Prints the size of a file of server.cc:   client ADDRESS PATH
+#include <iostream>
+
+#include "disk.h"
+#include "grid/manager.h"
+
+// [remote-client]
+absl::StatusOr<Info> Stat(const std::string& address, const std::string& path) {
+  grid::Manager client({.client = true});
+  absl::Status status = client.AddPeer(address);
+  if (status.ok()) status = client.Start();
+  if (!status.ok()) return status;
+
+  const grid::Remote<Disk> disk(client.Connection(address));
+  return disk.Stat.Blocking(path, {.wait_for_ready = true});  // or co_await disk.Stat(path)
+}
+// [remote-client]
+
+int main(int argc, char** argv) {
+  const absl::StatusOr<Info> info =
+      argc == 3 ? Stat(argv[1], argv[2]) : absl::InvalidArgumentError("usage: client ADDRESS PATH");
+  if (!info.ok()) {
+    std::cerr << info.status() << "\n";
+    return 1;
+  }
+  std::cout << info->size << "\n";
+}
