@@ -383,8 +383,7 @@ void NodeParts::HoldMarkers() {
     }
   }
   for (const auto& [name, marker] : former) {
-    if (!markers_.contains(name) && *marker.held)
-      MarkAndRelease(std::move(*marker.held), /*unsubscribed=*/true);
+    if (!markers_.contains(name)) *marker.held = Registration();
   }
 }
 

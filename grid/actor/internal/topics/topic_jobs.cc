@@ -17,7 +17,11 @@ bool PublisherCore::HasWorker() {
            StandIn(*one, /*present=*/true) != nullptr;
   };
   const auto expected = [this](const SubscriberPtr& one) {
-    return one->presence.expected() && StandingOf(*one) < Standing::kExcused;
+    // Let the job wait here for a worker that can't return under its name, so that it fails as not sent.
+    const Standing worst =
+        one->target->ends_with_its_name() ? Standing::kPresent : Standing::kOverdue;
+    return one->presence.expected() && StandingOf(*one) <= worst &&
+           !(one->target->single_use && one->target->draining);
   };
   return std::ranges::any_of(addressed_, listed) || std::ranges::any_of(vanished_, expected);
 }
