@@ -114,7 +114,7 @@ void DescribeClass(SchemaBuilder& builder, ValueType& type) {
     const std::unique_ptr<T, decltype(free)> place(memory.allocate(1), free);
     const auto destroy = [](const T* object) { object->~T(); };
     const std::unique_ptr<const T, decltype(destroy)> value(::new (place.get()) T(), destroy);
-    PackFields(*value, lister);
+    internal::PackFields(*value, lister);
   }
 }
 

@@ -227,7 +227,7 @@ struct Reuser<T> {
   }
   static size_t Trim(T& value) {
     FieldTrimmer trimmer{value, 0};
-    ReadFields(value, trimmer);
+    internal::ReadFields(value, trimmer);
     return trimmer.bytes;
   }
 
@@ -267,7 +267,7 @@ struct Reuser<T> {
     template <typename Reader>
     [[gnu::always_inline]] void msgpack_pack(Reader& reader) const {
       FieldMatcher<Reader> matcher{reader, value, donor};
-      ReadFields(value, matcher);
+      internal::ReadFields(value, matcher);
     }
 
     T& value;

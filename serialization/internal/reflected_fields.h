@@ -13,8 +13,14 @@
 #include <type_traits>
 #include <vector>
 
+#include "serialization/codec.h"
 #include "serialization/internal/messagepack_types.h"
 #include "serialization/messagepack_define.h"
+
+namespace grid {
+template <typename T>
+struct MessagePackCodec;
+}
 
 namespace grid::internal {
 
@@ -74,8 +80,18 @@ consteval std::string MistakeInBases(std::meta::info type) {
   return "";
 }
 
+template <typename T>
+inline constexpr bool kHasOwnCodec = !std::is_base_of_v<MessagePackCodec<T>, Codec<T>>;
+
 // The first reason why the aggregate can't be sent; empty if it can.
 consteval std::string MistakeInStruct(std::meta::info type) {
+  // Refuse to ignore a conversion, because it may be meant to leave out a secret.
+  if (Satisfies(type, ^^kHasOwnCodec))
+    return Quoted(type) + " has a Codec, which applies only to a whole message: specialise SentAs";
+  for (const auto member : members_of(type, kAnyAccess)) {
+    if (has_identifier(member) && identifier_of(member) == "msgpack_pack")
+      return "the macro or msgpack_pack of " + Quoted(type) + " must be public, and const";
+  }
   if (const std::string mistake = MistakeInBases(type); !mistake.empty()) return mistake;
   std::vector<std::string_view> names;
   for (const auto field : FieldsOf(type)) {

@@ -4,6 +4,7 @@
 
 #include <any>
 #include <array>
+#include <boost/uuid/uuid.hpp>
 #include <chrono>
 #include <map>
 #include <memory>
@@ -176,6 +177,8 @@ TEST(ReflectedStruct, OtherConversionsTakePrecedence) {
   EXPECT_EQ(BytesOf(Celsius{5}), BytesOf(5));
   EXPECT_EQ(BytesOf(Account{"ann", "secret"}), BytesOf(StringMap{{"user", "ann"}}));
   EXPECT_EQ(BytesOf(NoPayload()), "");
+  // These have their conversions in serialization/common_types.h, which a file may lack.
+  static_assert(!internal::Reflected<WireTime> && !internal::Reflected<boost::uuids::uuid>);
 }
 
 // clang-format off
@@ -186,6 +189,7 @@ struct View { std::string_view text; };
 struct Shadows : plain::Part { int size; };
 struct List : std::vector<int> {};
 struct Overlaid { union { int a; float b; }; };
+struct Hidden { int shown, secret; private: MSGPACK_DEFINE_MAP(shown); };
 // clang-format on
 
 TEST(ReflectedStruct, MistakesNameTheirField) {
@@ -199,6 +203,8 @@ TEST(ReflectedStruct, MistakesNameTheirField) {
   expect(std::define_static_string(internal::MistakeInStruct(^^Shadows)), "'size'.* twice");
   expect(std::define_static_string(internal::MistakeInStruct(^^List)), "base 'std::vector");
   expect(std::define_static_string(internal::MistakeInStruct(^^Overlaid)), "Overlaid.* union");
+  expect(std::define_static_string(internal::MistakeInStruct(^^Hidden)), "Hidden.* public");
+  expect(std::define_static_string(internal::MistakeInStruct(^^NoPayload)), "has a Codec");
 }
 
 }  // namespace grid::reflected_structs

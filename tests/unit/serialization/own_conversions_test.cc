@@ -111,4 +111,20 @@ TEST(OriginalMacro, IsReadFieldByField) {
   EXPECT_EQ(Send(std::tuple(1, true), received).message(), "field \"[1]\" has the wrong type");
 }
 
+// A program's own functions, with names that the codec has too.
+struct Audited {
+  int value = 0;
+  MSGPACK_DEFINE_MAP(value);
+};
+template <typename Packer>
+void PackFields(const Audited&, Packer&) = delete;
+template <typename Reader>
+void ReadFields(Audited&, Reader&) = delete;
+
+TEST(OwnFunctions, AreNotFoundByTheCodec) {
+  Audited received;
+  ASSERT_TRUE(Send(Audited{7}, received).ok());
+  EXPECT_EQ(received.value, 7);
+}
+
 }  // namespace grid::own_conversions_test
