@@ -81,8 +81,6 @@ struct ActorOptions {
   // was interrupted, and this member starts the name again only afterwards. Any other hook could
   // overwrite the data of the name's next holder.
   bool fenced_stop_hook = false;
-  // For the library: only a call starts the actor again, unless it is a subscriber.
-  bool only_on_call = false;
   // A warning names the actor if a coroutine handler or timer has awaited this long while messages
   // queue behind it, as when actors wait for each other. Up to 49 days; 0: never.
   std::chrono::milliseconds warn_after{10'000};
@@ -94,12 +92,12 @@ struct ActorOptions {
 // Separated by commas; an entry that contains a comma is in double quotes.
 inline constexpr char kTrustedCallers[] = "trusted-callers";
 inline constexpr char kDraining[] = "draining";  // "true": Recipients skip the actor
-// The next two are "drained" for an actor that had kDraining before, and otherwise "true".
 // Beside kDraining: the actor's member stops, and its own Recipients still select the actor.
 inline constexpr char kMemberStops[] = "grid-member-stops";
 // Beside kDraining: the actor system stops, so publishers expect the name's next holder.
 inline constexpr char kMayReturn[] = "grid-may-return";
-// "true": a member of release 0.12 is about to release the name of a subscriber that has ended on purpose.
+// The name is about to be released. "true": a subscriber has ended on purpose. "false": the actor has
+// failed or moves.
 inline constexpr char kUnsubscribed[] = "grid-unsubscribed";
 // The name is never used again, so any orderly end of the actor unsubscribes it from its topic, and
 // from those of ActorContext::Subscribe. The actor outlives max_restarts.

@@ -36,13 +36,6 @@ inline constexpr size_t kMaxAttributesBytes = 16 << 10;
 absl::Status CheckAttributes(const Attributes& attributes);
 
 struct Entry {
-  // For the library's publishers (internal/away.h). The numbers are sent.
-  enum class Presence : uint8_t {
-    kUntracked = 0,  // held, by way of release 0.12: it is never marked as away
-    kHeld = 1,
-    kAway = 2,  // its holder has gone, and the name is expected back
-  };
-
   Name name;
   Holding holding = Holding::kExclusive;
   // The fencing token: a later registration of a name has a greater epoch. Epochs are unique within
@@ -51,19 +44,9 @@ struct Entry {
   std::string member = {};   // the holder's name in the mesh
   uint64_t incarnation = 0;  // of that member: a restart or an expired lease begins a new one
   Attributes attributes = {};
-  Presence presence = Presence::kHeld;
 
   friend bool operator==(const Entry&, const Entry&) = default;
 };
-
-namespace internal {
-// Whether a released name is expected back. The numbers are sent.
-enum class Return : uint8_t {
-  kNever = 0,
-  kExpected = 1,
-  kAsBefore = 2,  // only if its registration has replaced an away entry
-};
-}  // namespace internal
 
 // kAlreadyExists, with the holder attached and in the text: "shop/cart/7 is held by http://...".
 absl::Status AlreadyHeldError(const Entry& holder);

@@ -383,7 +383,8 @@ void NodeParts::HoldMarkers() {
     }
   }
   for (const auto& [name, marker] : former) {
-    if (!markers_.contains(name)) *marker.held = Registration();
+    if (!markers_.contains(name) && *marker.held)
+      MarkAndRelease(std::move(*marker.held), /*unsubscribed=*/true);
   }
 }
 

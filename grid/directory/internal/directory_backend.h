@@ -35,9 +35,8 @@ namespace grid {
 // The purpose of a watch. Readers and lookups each have a limit on watches to themselves. A cache
 // works without its watch, so it gets one only while all watches together are below the limit.
 // A feed gets only changes, so its OnAll has no entries. A node's one watch of the wildcard subscriptions
-// is exempt from the node's limit, and is retried after any refusal. A voter's copy of the whole table
-// counts for no limit or gauge.
-enum class WatchUse : uint8_t { kReader, kLookup, kCache, kFeed, kPatterns, kCopy };
+// is exempt from the node's limit, and is retried after any refusal.
+enum class WatchUse : uint8_t { kReader, kLookup, kCache, kFeed, kPatterns };
 
 // A session: one incarnation of one member. The hosted directory ignores `member`, here and below,
 // and takes it from the connection.
@@ -79,7 +78,6 @@ struct RegisterCall {
   Holding holding = Holding::kExclusive;
   Attributes attributes = {};
   uint64_t claim = 0;  // the epoch that it had before the directory restarted; 0: it is new
-  bool tracked = true;  // see Entry::Presence
 };
 
 struct UpdateCall {
@@ -96,7 +94,6 @@ struct DeregisterCall {
   Name name;
   uint64_t epoch = 0;    // 0: unknown, as the answer was lost; `request` identifies it
   uint64_t request = 0;  // of the RegisterCall
-  internal::Return returns = internal::Return::kNever;
 };
 
 // Receives the events of a subscription. Called on the directory's thread, and never after the
@@ -118,7 +115,6 @@ class SubscriptionSink {
 };
 
 struct DirectoryStats;
-class WatchView;
 
 class Subscription {
  public:
@@ -184,10 +180,6 @@ class DirectoryBackend {
   // Sets a function that the backend may call when it has found the table after a failure. The
   // Directory then retries at once.
   virtual void OnFound(absl::AnyInvocable<void()> found) { (void)found; }
-  // Whether this member may have to take the table over from another one. The Directory then watches all
-  // entries, and passes that watch's view to OnCopy.
-  virtual bool NeedsCopy() const { return false; }
-  virtual void OnCopy(const std::weak_ptr<const WatchView>& /*copy*/) {}
   // As Directory::BackendId. Any thread.
   virtual std::string id() const { return {}; }
   // Adds what the backend itself counts. Any thread.

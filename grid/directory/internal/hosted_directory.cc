@@ -26,12 +26,9 @@ namespace {
 class PacedBackend final : public FollowingBackend {
  public:
   PacedBackend(const DirectoryOptions& options, Voters voters, Connect connect,
-               const std::weak_ptr<ElectionRounds>& rounds)
+               std::function<void()> granted)
       : FollowingBackend(*options.io, options.clock, std::move(voters), std::move(connect),
-                         [rounds] {
-                           if (const auto election = rounds.lock()) election->OnAdmitted();
-                         }),
-        rounds_(rounds),
+                         std::move(granted)),
         turns_(*options.clock, options.limits.max_requests) {}
 
   void Register(RegisterCall call, Duration limit, Done<Entry> done) override {
@@ -63,17 +60,9 @@ class PacedBackend final : public FollowingBackend {
 
   std::optional<size_t> WatchesBeforeFeeds() const override { return kHostedWatchesBeforeFeeds; }
   bool IsHosted() const override { return true; }
-  bool NeedsCopy() const override {
-    const auto election = rounds_.lock();
-    return election != nullptr && election->IsOneOfSeveralVoters();
-  }
-  void OnCopy(const std::weak_ptr<const WatchView>& copy) override {
-    if (const auto election = rounds_.lock()) election->SetCopy(copy);
-  }
   void AddStats(DirectoryStats& stats) const override { stats.request_limit += turns_.missed(); }
 
  private:
-  const std::weak_ptr<ElectionRounds> rounds_;
   RequestTurns turns_;  // the base class keeps its clock alive
 };
 
@@ -112,8 +101,11 @@ absl::StatusOr<HostedDirectory> MakeElectedDirectory(Manager& manager,
     if (own != nullptr && host == self) return MakeLocalBackend(own, io, member);
     return MakeBackendOf([peers, host] { return peers.To(host); }, io);
   };
-  auto paced =
-      std::make_unique<PacedBackend>(common, std::move(options.voters), std::move(connect), rounds);
+  auto paced = std::make_unique<PacedBackend>(common, std::move(options.voters), std::move(connect),
+                                              [rounds] {
+                                                if (const auto election = rounds.lock())
+                                                  election->OnAdmitted();
+                                              });
   auto directory = MakeDirectory(std::move(common), std::move(paced));
   if (!directory.ok()) return directory.status();
   hosted.directory = *std::move(directory);

@@ -14,8 +14,7 @@ EntryMessage ToMessage(const Entry& entry) {
           .epoch = entry.epoch,
           .member = entry.member,
           .incarnation = entry.incarnation,
-          .attributes = entry.attributes,
-          .presence = std::to_underlying(entry.presence)};
+          .attributes = entry.attributes};
 }
 
 absl::StatusOr<Entry> FromMessage(EntryMessage message) {
@@ -26,8 +25,7 @@ absl::StatusOr<Entry> FromMessage(EntryMessage message) {
                .epoch = message.epoch,
                .member = NormalName(message.member),
                .incarnation = message.incarnation,
-               .attributes = std::move(message.attributes),
-               .presence = static_cast<Entry::Presence>(message.presence)};
+               .attributes = std::move(message.attributes)};
 }
 
 Outcome ToOutcome(const absl::Status& status) {

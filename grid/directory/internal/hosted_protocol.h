@@ -29,8 +29,7 @@ struct EntryMessage {
   std::string member = {};
   uint64_t incarnation = 0;
   Attributes attributes = {};
-  uint8_t presence = 0;  // Entry::Presence
-  MSGPACK_DEFINE_MAP(name, shared, epoch, member, incarnation, attributes, presence);
+  MSGPACK_DEFINE_MAP(name, shared, epoch, member, incarnation, attributes);
 };
 EntryMessage ToMessage(const Entry& entry);
 // kInvalidArgument names what is wrong.
@@ -82,8 +81,7 @@ struct RegisterMessage {
   bool shared = false;
   Attributes attributes = {};
   uint64_t claim = 0;
-  bool tracked = false;  // its release will say whether the name returns
-  MSGPACK_DEFINE_MAP(incarnation, request, name, shared, attributes, claim, tracked);
+  MSGPACK_DEFINE_MAP(incarnation, request, name, shared, attributes, claim);
 };
 struct ReregisterMessage {
   std::vector<RegisterMessage> claims = {};
@@ -101,8 +99,7 @@ struct DeregisterMessage {
   std::string name = {};
   uint64_t epoch = 0;
   uint64_t request = 0;
-  uint8_t returns = 0;  // Return
-  MSGPACK_DEFINE_MAP(incarnation, name, epoch, request, returns);
+  MSGPACK_DEFINE_MAP(incarnation, name, epoch, request);
 };
 struct WatchMessage {
   std::string selector = {};
@@ -111,9 +108,7 @@ struct WatchMessage {
   std::string feed = {};  // WatchUse::kFeed: the selector once more
   bool confirms = false;  // the reader confirms marks
   bool patterns = false;  // WatchUse::kPatterns
-  bool away = false;      // Selector::WithAway
-  bool copy = false;      // WatchUse::kCopy
-  MSGPACK_DEFINE_MAP(selector, follow, cache, feed, confirms, patterns, away, copy);
+  MSGPACK_DEFINE_MAP(selector, follow, cache, feed, confirms, patterns);
 };
 
 // A member asks for the confirmation of `names`, or the reader of a watch has applied a mark.

@@ -63,7 +63,6 @@ struct Sender {
   std::string topic;
   int node;
   bool groups = false, filtered = false;
-  bool fresh = false;  // each message has a new Publisher
   size_t window = PublisherOptions().max_under_way;
   std::optional<Publisher> publisher = {};
 };
@@ -97,7 +96,6 @@ class Program {
                 {.topic = "news", .node = any_node(), .filtered = true},
                 {.topic = "jobs", .node = any_node(), .groups = true}};
     if (random_.OneIn(2)) senders_.back().window = 64;
-    if (seed % 7 >= 4) senders_[seed % 7 - 4].fresh = true;
     simulation_.emplace(testing::SimulationOptions{.nodes = kMembers + 1,
                                                    .seed = seed,
                                                    .kinds = [this] { return Kinds(); },
@@ -271,7 +269,7 @@ class Program {
 
   void Publish(Sender& sender) {
     if (!simulation_->runs(sender.node) || stopping_ == sender.node) return;
-    if (!sender.publisher.has_value() || sender.fresh) {
+    if (!sender.publisher.has_value()) {
       Selector selector = Selector::Under(*Path::Parse(sender.topic));
       if (sender.filtered) selector.Where("tier", "gold");
       const Routing routing = sender.groups ? Routing::OnePerNextSegment() : Routing::All();
@@ -341,23 +339,30 @@ class Program {
 
   // --- The rules ---
 
-  // Whether `subscriber` is a receiver, whatever the publisher knows of it: it runs, or has not been
-  // absent for `absence`.
-  static bool Receives(const Subscriber& subscriber, const Message& message, Duration absence) {
+  // Whether `subscriber`, which has run a message of the same publisher at `known`, is a receiver.
+  static bool Receives(const Subscriber& subscriber, TimePoint known, const Message& message) {
+    return message.ended < subscriber.excused &&
+           std::ranges::none_of(subscriber.gaps, [&](const auto& gap) {
+             return gap.second > known &&
+                    std::min(gap.second, message.began) - gap.first >= kSurelyExpected;
+           });
+  }
+
+  // Whether `subscriber` is a receiver even for a publisher that has never reached it.
+  bool RunsThroughout(const Subscriber& subscriber, const Message& message) const {
     const TimePoint from = message.began - seconds(2);
     const bool selected = subscriber.topic == message.sender->topic &&
                           (!message.sender->filtered || subscriber.filter.empty());
-    return selected && subscriber.started <= from && message.ended < subscriber.excused &&
+    return orderly_ && selected && !message.beside_stop && subscriber.started <= from &&
+           message.ended < subscriber.excused &&
            std::ranges::none_of(
                subscriber.gaps,
-               [&](const auto& gap) {
-                 return gap.second > from &&
-                        std::min(gap.second, message.ended) - gap.first >= absence;
-               });
+               [&](const auto& gap) { return gap.first <= message.ended && from <= gap.second; });
   }
 
   std::vector<std::string> Violations() const {
     std::map<std::string, std::string> first;  // by rule
+    std::map<std::pair<const Sender*, uint64_t>, std::map<const Subscriber*, TimePoint>> known;
     for (size_t number = 0; number < messages_.size(); ++number) {
       const Message& message = messages_[number];
       const auto check = [&](bool holds, const char* rule, const std::string& party = "") {
@@ -381,18 +386,23 @@ class Program {
       const bool ok = ended && message.result.ok();
       check(!ok || !message.sender->groups || !handled.empty(), "OK without a worker");
       for (const Subscriber& subscriber : subscribers_) {
-        check(!ok || !Receives(subscriber, message, kSurelyExpected) ||
-                  handled.contains(subscriber.party),
-              "OK but not handled", subscriber.party);
-        const bool runs =
-            orderly_ && !message.beside_stop && Receives(subscriber, message, Duration(0));
-        check(!ended || !lacks_worker || !runs, "running worker skipped", subscriber.party);
+        const bool promised = ok || (ended && lacks_worker);
+        check(
+            !promised || !RunsThroughout(subscriber, message) || handled.contains(subscriber.party),
+            "running subscriber skipped", subscriber.party);
       }
+      auto& subscribers = known[{message.sender, message.process}];
+      for (const auto& [subscriber, since] : subscribers) {
+        const bool promised = ok && Receives(*subscriber, since, message);
+        check(!promised || handled.contains(subscriber->party), "OK but not handled",
+              subscriber->party);
+      }
+      for (const Message::Run& run : message.runs) subscribers[run.by] = message.began;
     }
     std::vector<std::string> violations;
     violations.reserve(first.size());
     for (const auto& [rule, text] : first) violations.push_back(text);
-    if (messages_.empty()) violations.emplace_back("no message was published");
+    if (known.empty()) violations.emplace_back("no message was published");
     return violations;
   }
 

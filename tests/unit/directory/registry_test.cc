@@ -285,56 +285,6 @@ TEST_F(RegistryTest, LimitsAreNamedAndCounted) {
   EXPECT_EQ(stats.watches, 1u);
 }
 
-TEST_F(RegistryTest, AwayEntriesAreBoundedAndExpire) {
-  const Selector all = Selector::Under(Path::Root()).WithAway();
-  Registry registry({.limits = {.max_entries = 2}});
-  for (const std::string member : {"a", "b", "c"}) {
-    ASSERT_TRUE(Renew(registry, member, 1).ok());
-    ASSERT_TRUE(Register(registry, member, 1, "r/k/" + member).ok());
-    ASSERT_TRUE(Register(registry, member, 2, "sys/k/" + member).ok());
-    registry.End({.member = member, .incarnation = 1}, now_);
-    now_ += seconds(10);
-  }
-  EXPECT_EQ(registry.Resolve(all, now_).size(), 2u);
-  EXPECT_EQ(registry.Resolve(all, kStart + seconds(79)).at(0).name, N("r/k/c"));
-  EXPECT_TRUE(registry.Resolve(all, kStart + seconds(80)).empty());
-}
-
-TEST_F(RegistryTest, NameOfAnEarlierReleaseIsNeverAway) {
-  Registry registry({});
-  ASSERT_TRUE(Renew(registry, "a", 1).ok());
-  const RegisterCall call{.member = "a", .incarnation = 1, .name = N("r/k/a"), .tracked = false};
-  EXPECT_EQ(registry.Register(call, now_).value().presence, Entry::Presence::kUntracked);
-  registry.End({.member = "a", .incarnation = 1}, now_);
-  EXPECT_TRUE(registry.Resolve(Selector::Under(Path::Root()).WithAway(), now_).empty());
-}
-
-TEST_F(RegistryTest, InheritedEntriesAreAwayUnlessTheirHoldersClaimOrReleaseThem) {
-  Registry registry({.last_epoch = 100, .grace_end = now_ + seconds(10)});
-  std::vector<Entry> inherited;
-  for (const char* name : {"r/k/claimed", "r/k/early", "r/k/late", "r/k/lost"})
-    inherited.push_back({.name = N(name), .epoch = inherited.size() + 1, .member = "a"});
-  registry.Inherit(inherited);
-  const auto release = [&](const char* member, const Entry& entry) {
-    EXPECT_TRUE(registry.Deregister({member, 1, entry.name, entry.epoch}, now_).ok());
-  };
-  ASSERT_TRUE(Renew(registry, "a", 1, 1).ok());
-  ASSERT_TRUE(Register(registry, "a", 1, "r/k/claimed", 1).ok());
-  ASSERT_TRUE(Renew(registry, "a", 1, 1).ok());
-  release("a", inherited[1]);
-  release("b", inherited[3]);
-  now_ += seconds(10);
-  EXPECT_TRUE(registry.IsComplete(now_));
-  release("a", inherited[2]);
-  release("b", inherited[3]);
-  const std::vector<Entry> listed =
-      registry.Resolve(Selector::Under(Path::Root()).WithAway(), now_);
-  ASSERT_EQ(listed.size(), 2u);
-  EXPECT_EQ(listed[0].presence, Entry::Presence::kHeld);
-  inherited[3].presence = Entry::Presence::kAway;
-  EXPECT_EQ(listed[1], inherited[3]);
-}
-
 TEST_F(RegistryTest, WatchesAreTold_AndCoalesce) {
   Registry registry({.limits = {.max_watch_events = 2}});
   ASSERT_TRUE(Renew(registry, "a", 1).ok());
@@ -342,13 +292,13 @@ TEST_F(RegistryTest, WatchesAreTold_AndCoalesce) {
   auto watch = registry.StartWatch(
       Selector::Under(*Path::Parse("r")), [&] { ++ready; }, now_);
   ASSERT_TRUE(watch.ok());
-  EXPECT_EQ((*watch)->Take(now_).kind, WatchEvent::Kind::kSnapshot);
+  EXPECT_EQ((*watch)->Take().kind, WatchEvent::Kind::kSnapshot);
   for (int i = 0; i < 4; ++i) {
     ASSERT_TRUE(
         Register(registry, "a", static_cast<uint64_t>(i) + 1, "r/k/" + std::to_string(i)).ok());
   }
   EXPECT_EQ(ready, 4);
-  const WatchEvent event = (*watch)->Take(now_);
+  const WatchEvent event = (*watch)->Take();
   EXPECT_EQ(event.kind, WatchEvent::Kind::kResynchronised);
   EXPECT_EQ(event.entries.size(), 4u);
   EXPECT_FALSE((*watch)->ready());

@@ -8,11 +8,12 @@
 namespace grid::internal {
 namespace {
 
-// Whether publishers expect the name of a box that has ended. Null: it has never had one.
-Return ReturnOf(const ResidentBox* box) {
-  if (box == nullptr || box->ending() == Ending::kNeverStarted) return Return::kAsBefore;
-  if (!box->may_return() && !box->runtime()->member_stops) return Return::kNever;
-  return box->WaitsForACall() ? Return::kAsBefore : Return::kExpected;
+// Whether publishers could misread the release of `entry` without a mark (departures.h).
+bool NeedsMark(const ResidentBox& box, const Entry& entry) {
+  if (entry.attributes.contains(kSingleUseName)) return false;
+  if (box.has_unsubscribed()) return box.is_subscriber();
+  return box.ending() > Ending::kOnPurpose && !entry.attributes.contains(kFollowsActor) &&
+         !entry.attributes.contains(kMayReturn);
 }
 
 }  // namespace
@@ -27,6 +28,17 @@ Attributes WithTrustedCallers(Attributes attributes,
   if (!trusted_callers.empty())
     attributes[kTrustedCallers] = absl::StrJoin(trusted_callers, ",", append);
   return attributes;
+}
+
+void MarkAndRelease(Registration registration, bool unsubscribed,
+                    std::function<void(Registration&)> release) {
+  const auto marked = std::make_shared<Registration>(std::move(registration));
+  Attributes attributes = marked->entry().attributes;
+  attributes[kUnsubscribed] = unsubscribed ? "true" : "false";
+  marked->Update(std::move(attributes), std::chrono::seconds(1),
+                 [marked, release = std::move(release)](const absl::Status&) {
+                   if (release != nullptr) release(*marked);
+                 });
 }
 
 Resident::Resident(std::shared_ptr<ActorRuntime> runtime, Registration registration,
@@ -145,10 +157,8 @@ void Resident::Refuse(Completion<absl::Status> completion, absl::Status why) {
 
 void Resident::MarkDraining(const char* reason, std::function<void()> done) {
   Attributes attributes = entry().attributes;
-  const bool drained = attributes.contains(kDraining) && !attributes.contains(kMemberStops) &&
-                       !attributes.contains(kMayReturn);
   attributes[kDraining] = "true";
-  if (reason != nullptr) attributes.emplace(reason, drained ? "drained" : "true");
+  if (reason != nullptr) attributes[reason] = "true";
   StartUpdate(std::move(attributes), std::chrono::milliseconds(0),
               Completion<absl::Status>([done = std::move(done)](const absl::Status&) { done(); }));
 }
@@ -195,20 +205,24 @@ void Resident::End(const absl::Status& why, std::function<void()> done) {
     self->waiting_->Tell(why);
   };
   if (!registration) return released(absl::OkStatus());
-  registration.SetReturn(ReturnOf(box.get()));
-  const CallGate::Pass pass(runtime_->gate);
-  if (!pass) {
+  const auto release = [runtime = runtime_, released](Registration& held) {
+    const CallGate::Pass pass(runtime->gate);
+    if (pass) return held.Release(released);
     // The system is gone. A directory that is gone too completes the release on a background thread, which
     // could notify the waiters after the program has destroyed their io_context.
-    registration.Release([](const absl::Status&) {});
-    return released(absl::OkStatus());
-  }
+    held.Release([](const absl::Status&) {});
+    released(absl::OkStatus());
+  };
+  const CallGate::Pass pass(runtime_->gate);
+  if (!pass) return release(registration);
   // The directory may have stopped first, and a parent's hook that waits here has yet to save.
   if (runtime_->member_stops) {
     const std::chrono::milliseconds limit(runtime_->cuts_backlogs ? 100 : 1'000);
     runtime_->alarms->After(limit, IfAlive(waiting_.get(), &WaitingList::Tell, why));
+  } else if (box != nullptr && NeedsMark(*box, registration.entry())) {
+    return MarkAndRelease(std::move(registration), box->has_unsubscribed(), release);
   }
-  registration.Release(released);
+  release(registration);
 }
 
 }  // namespace grid::internal

@@ -33,6 +33,11 @@ namespace grid::internal {
 Attributes WithTrustedCallers(Attributes attributes,
                               const std::vector<std::string>& trusted_callers);
 
+// Sets kUnsubscribed before the release, because a quiet publisher can't ask this member once that has
+// gone too. Without `release`, the registration is dropped, which releases it too.
+void MarkAndRelease(Registration registration, bool unsubscribed,
+                    std::function<void(Registration&)> release = nullptr);
+
 class Resident final : public std::enable_shared_from_this<Resident> {
  public:
   // Completions without an executor of their own run on `io`. `trusted_callers` stay the same.

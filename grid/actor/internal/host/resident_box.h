@@ -119,8 +119,6 @@ class ResidentBox : public LetterBox, public std::enable_shared_from_this<Reside
   }
   // Whether a publisher has sent to it, because of its own name.
   bool is_subscriber() const { return is_subscriber_.load(std::memory_order_relaxed); }
-  // Whether the library starts the actor again only for a call, like one that has ended as idle.
-  virtual bool WaitsForACall() const { return false; }
   bool stopped() {
     std::lock_guard lock(mutex_);
     return stopped_;

@@ -16,12 +16,16 @@
 namespace grid::internal {
 
 struct Departure {
+  // Whether a holder after `known` has probably left on purpose.
+  bool Excuses(const Candidate& known) const { return orderly && epoch > known.target.epoch; }
+
   uint64_t epoch = 0;  // of the latest holder of the name that has gone
   TimePoint at = TimePoint::max();
-  // It has left for good, or runs on without the selector's attributes. A holder that has gone in a gap of
-  // the watch is not known to have left, because the directory may have lost its table meanwhile.
+  // It was marked kUnsubscribed, or runs on without the selector's attributes.
   bool deliberate = false;
-  Entry::Presence presence = Entry::Presence::kUntracked;  // as the directory has last listed it
+  // It was released without a mark, while its member was up. That is the deliberate end of a holder that
+  // has had no publication, or the end of a lease whose member was cut off or has restarted.
+  bool orderly = false;
 };
 
 class Departures {
@@ -42,12 +46,13 @@ class Departures {
     vacant_[holder.target.name] = record;
     PruneIfDoubled();
   }
-  // The directory has removed `entry`, which a rejection had already taken from the list.
-  void OnRemoved(const Entry& entry) {
+  // `entry` lacks the selector's attributes. Returns whether a publisher may wait for its name.
+  bool OnDeselected(const Entry& entry, TimePoint now) {
     const auto vacant = vacant_.find(entry.name);
     const auto record = vacant != vacant_.end() ? vacant->second.lock() : nullptr;
-    if (record != nullptr && record->epoch == entry.epoch)
-      record->deliberate |= record->presence == Entry::Presence::kHeld;
+    if (record == nullptr || record->epoch > entry.epoch) return false;
+    *record = {.epoch = entry.epoch, .at = now, .deliberate = true};
+    return true;
   }
   // `actor` stands for a subscriber of Kind::subscriptions. Its record is that of its latest marker.
   void OnDeclared(Candidate& actor) {

@@ -17,15 +17,6 @@ bool Drains(const Entry& entry, std::string_view self) {
   return found != entry.attributes.end() && found->second == "true";
 }
 
-// Whether a drain has marked the entry, and not only the stop of its member.
-bool IsDrained(const Entry& entry) {
-  const auto says = [&](const char* key, std::string_view value) {
-    const auto found = entry.attributes.find(key);
-    return found != entry.attributes.end() && found->second == value;
-  };
-  return says(kMemberStops, "drained") || says(kMayReturn, "drained");
-}
-
 uint64_t MailboxOf(const Entry& entry) {
   // An actor of Kind::subscriptions has no epoch.
   uint64_t mailbox = entry.epoch != 0 ? entry.epoch : RendezvousScore(entry.name.text(), "");
@@ -109,11 +100,8 @@ Candidate& LoadBalancer::Put(const Entry& entry, bool news) {
   if (const auto mark = entry.attributes.find(kStateless); mark != entry.attributes.end())
     candidate.stateless = mark->second == "true";
   const bool drains = Drains(entry, self_);
-  if (!candidate.may_return || IsDrained(entry))
-    candidate.drained = (drains || IsDrained(entry)) && !takes_draining_;
-  const bool went =
-      candidate.presence.exchange(entry.presence) != entry.presence && candidate.away();
-  if (candidate.draining.exchange(drains) != drains || added || went) Update(at);
+  if (!candidate.may_return) candidate.drained = drains && !takes_draining_;
+  if (candidate.draining.exchange(drains) != drains || added) Update(at);
   if (news && candidate.left) Join(candidate);
   return candidate;
 }
@@ -131,15 +119,6 @@ void LoadBalancer::Remove(const Name& name, uint64_t epoch) {
 void LoadBalancer::RemoveIf(absl::FunctionRef<bool(const Candidate&)> condition) {
   for (auto at = all_.begin(); at != all_.end();)
     at = condition(*at->second.candidate) ? Erase(at) : std::next(at);
-}
-
-void LoadBalancer::RemoveReplacedBy(const Entry& holder) {
-  std::vector<const Target*> away;
-  for (auto at = away_.lower_bound({holder.name, 0});
-       at != away_.end() && *at < Key(holder.name, holder.epoch); ++at)
-    away.push_back(&all_.at(*at).candidate->target);
-  for (const Target* replaced : ReplacedBy(holder, std::move(away), &Target::member))
-    Remove(holder.name, replaced->epoch);
 }
 
 LoadBalancer::Slots::iterator LoadBalancer::Erase(Slots::iterator at) {
@@ -197,7 +176,7 @@ bool LoadBalancer::any_reachable() const {
   return CountFrom(takes_all ? kOpen : kPreferred, /*with_left=*/false) > 0;
 }
 
-bool LoadBalancer::any_closed() const { return counts_[kClosed][0] + counts_[kClosed][1] > 0; }
+bool LoadBalancer::any_closed() const { return CountFrom(kOpen, /*with_left=*/true) < size(); }
 
 bool LoadBalancer::IsReplaced(Slots::const_iterator at) const {
   if (!at->second.candidate->follows_actor && !at->second.candidate->exclusive) return false;
@@ -207,7 +186,6 @@ bool LoadBalancer::IsReplaced(Slots::const_iterator at) const {
 
 LoadBalancer::Level LoadBalancer::LevelOf(Slots::const_iterator at) const {
   const Candidate& candidate = *at->second.candidate;
-  if (candidate.away()) return kAway;
   if (candidate.closed) return kClosed;
   if ((candidate.draining && !takes_draining_) || candidate.subscribed != nullptr) return kOpen;
   return IsReplaced(at) ? kPreferred : kLatest;
@@ -237,18 +215,11 @@ void LoadBalancer::SetLevel(Slots::iterator at, std::optional<Level> level) {
   Slot& slot = at->second;
   const CandidatePtr& candidate = slot.candidate;
   if (slot.level.has_value()) --counts_[*slot.level][slot.left];
-  if (slot.level == kAway) away_.erase(at->first);
-  if (level == kAway) away_.insert(at->first);
   slot.level = level;
   slot.left = candidate->left;
   if (level.has_value()) ++counts_[*level][slot.left];
-  if (candidate->subscribed != nullptr) {
-    markers_.Set(candidate, level.has_value());
-  } else {
-    const bool moves =
-        level == kAway || level == kClosed || (level == kOpen && candidate->may_return);
-    moving_.Set(candidate, moves && !IsReplaced(at));
-  }
+  if (candidate->follows_actor) moving_.Set(candidate, level == kClosed && !IsReplaced(at));
+  if (candidate->subscribed != nullptr) markers_.Set(candidate, level.has_value());
   if (built_.has_value()) UpdateLists(slot);
 }
 
@@ -339,12 +310,9 @@ void LoadBalancer::Match(std::string_view topic, PatternMatch& match) const {
   });
 }
 
-std::map<Name, CandidatePtr> LoadBalancer::Subscribed() const {
-  std::map<Name, CandidatePtr> actors;
-  for (size_t i = 0; i < markers_.size(); ++i) {
-    CandidatePtr& chosen = actors[*markers_[i]->subscribed];
-    if (chosen == nullptr || chosen->away()) chosen = markers_[i];
-  }
+std::set<Name> LoadBalancer::Subscribed() const {
+  std::set<Name> actors;
+  for (size_t i = 0; i < markers_.size(); ++i) actors.insert(*markers_[i]->subscribed);
   return actors;
 }
 

@@ -9,8 +9,6 @@
 // for its first use and watched from its second use on. Many plain Under selectors share a feed instead
 // (change_feeds.h). Without a watch or a feed, each use asks the directory.
 //
-// A selector also has the directory's away entries. They take no messages, and only publishers ask for them.
-//
 // Any thread. Callbacks run on the control thread or the directory's, under no lock, and never
 // inside the function that they are given to.
 #ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_LOCATION_H_
@@ -89,13 +87,13 @@ class Location : public std::enable_shared_from_this<Location> {
                                                   std::vector<CandidatePtr>* moving = nullptr);
   CandidatePtr Another(const Routing& routing, LoadBalancer::Cursor& cursor,
                        std::span<const CandidatePtr> tried);
-  std::vector<CandidatePtr> Holders(const Name& name, bool with_away = false);
-  // The actors that have a marker here, as targets without an epoch. One is away if all its markers are.
+  std::vector<CandidatePtr> Holders(const Name& name);
+  // The actors that have a marker here, as targets without an epoch.
   std::vector<CandidatePtr> Subscribed();
   // For LocationTable::Patterns.
   PatternMatch Match(std::string_view topic);
   // Null if the target is not known.
-  CandidatePtr Find(const Target& target, bool with_away = false);
+  CandidatePtr Find(const Target& target);
   // Guard Candidate::box.
   std::shared_ptr<LetterBox> BoxOf(const Candidate& candidate);
   void KeepBox(Candidate& candidate, std::weak_ptr<LetterBox> box);
@@ -138,6 +136,9 @@ class Location : public std::enable_shared_from_this<Location> {
   friend class MissingTargets;
   struct Details;
 
+  // For the table, before any use: the directory is asked for all names that the selector covers, so that
+  // a target which changes its attributes differs from one that has gone.
+  void FilterLocally();
   bool HasDepartures();
   // For the table. `covered`: the answer is complete, and a feed reports all later changes.
   void OnResolved(const absl::StatusOr<Resolution>& resolution, bool covered = false);
@@ -173,12 +174,10 @@ class Location : public std::enable_shared_from_this<Location> {
   Details& details() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Ask() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Take(const Resolution& resolution) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Take(const WatchEvent& event, bool replaced = false) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Take(const WatchEvent& event) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Put(const Entry& entry, bool news) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // How the node has learned that a target is gone.
-  enum class Removal { kOther, kNotListed, kReported };
-  void NoteRemovals(Removal how = Removal::kOther) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void NoteDeparture(Candidate& gone, bool deliberate) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // `watched`: an event has reported the removal, so no mark before it was missed.
+  void NoteDepartures(bool watched = false) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Must follow each change of the targets. True: OnChanged is due.
   bool Update() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 

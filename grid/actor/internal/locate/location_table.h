@@ -70,8 +70,8 @@ class LocationTable final : public std::enable_shared_from_this<LocationTable> {
 
   // Fails if `name` is not a valid name.
   absl::StatusOr<std::shared_ptr<Location>> Of(std::string_view name);
-  // `selector` has been checked.
-  std::shared_ptr<Location> Of(const Selector& selector);
+  // `selector` has been checked. See Location::FilterLocally.
+  std::shared_ptr<Location> Of(const Selector& selector, bool filter_locally = false);
   // Whether publications to `selector` also go to the patterns that match its path.
   static bool IsTopic(const Selector& selector);
   // On a hosted directory, the watch of the patterns starts once this node has used topics in both ways,

@@ -41,6 +41,13 @@ std::shared_ptr<RecipientsCore> RecipientsCore::Make(std::shared_ptr<RecipientsC
   return core;
 }
 
+std::shared_ptr<RecipientsCore> RecipientsCore::ForPublisher(std::shared_ptr<RecipientsCore> to) {
+  if (!to->check_.ok() || to->selector().where().empty()) return to;
+  auto core = Make(to->context_, to->selector(), to->routing_, to->policy_, to->from_);
+  core->location_ = to->context_->locations().Of(to->selector(), /*filter_locally=*/true);
+  return core;
+}
+
 const Selector& RecipientsCore::selector() const {
   std::call_once(selector_made_, [this] {
     if (selector_ != nullptr) return;

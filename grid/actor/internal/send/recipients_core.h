@@ -32,6 +32,8 @@ class RecipientsCore final {
   static std::shared_ptr<RecipientsCore> Make(std::shared_ptr<RecipientsContext> context,
                                               std::string_view name, const CallPolicy& policy,
                                               const std::optional<Name>& from);
+  // `to` itself, or with attributes in its selector a copy that filters locally.
+  static std::shared_ptr<RecipientsCore> ForPublisher(std::shared_ptr<RecipientsCore> to);
   // For Make.
   RecipientsCore(std::shared_ptr<RecipientsContext> context, const CallPolicy& policy,
                  const std::optional<Name>& from)

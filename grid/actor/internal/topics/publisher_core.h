@@ -73,6 +73,8 @@ class PublisherCore final : public StoppingPublisher,
   TimePoint Now();
   void WakeAt(TimePoint at);
   absl::Status Check(const TopicItem& item) const;
+  // The first segments of a name that say its group; 0: all of them.
+  size_t GroupSegments() const;
   void Pump(Lock& lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   void Admit();
   void Address();
@@ -80,7 +82,6 @@ class PublisherCore final : public StoppingPublisher,
   bool UpdateAudience();
   bool MaySkipSubscribers() const;
   void OnAddressed(const SubscriberPtr& subscriber);
-  void OnMoving(const CandidatePtr& target);
   // Finds the subscribers that have left the audience, and may return.
   void UpdateVanished();
   // Puts the first unaddressed publication into the queues.

@@ -46,7 +46,6 @@ const SubscriberPtr& PublisherCore::SubscriberOf(const CandidatePtr& target) {
     subscriber = std::make_shared<TopicSubscriber>(
         TopicSubscriber{target, member.get(), SubscriberQueue(window)});
     if (member->name.empty()) subscriber->by_name = HandleByName(*to_, target->target.name);
-    subscriber->has_group = audience_.HasGroup(*target);
   }
   subscriber->target = target;
   return subscriber;
@@ -78,8 +77,7 @@ void PublisherCore::RemoveIdleSubscribers() {
     TopicSubscriber& subscriber = *entry.second;
     if (subscriber.presence.expected() || subscriber.queue.awaited() > 0 ||
         subscriber.held_until.has_value() ||
-        audience_.OutboxOf(*subscriber.target)
-                .Find(subscriber.target->target, /*with_away=*/true) != nullptr) {
+        audience_.OutboxOf(*subscriber.target).Find(subscriber.target->target) != nullptr) {
       return false;
     }
     StopWaiting(subscriber);
@@ -104,15 +102,14 @@ Departure PublisherCore::DepartureOf(const TopicSubscriber& subscriber) const {
 
 bool PublisherCore::IsAway(const TopicSubscriber& subscriber) {
   const Departure departure = DepartureOf(subscriber);
-  return !subscriber.single_use() && StandingOf(subscriber) < Standing::kExcused &&
+  return !subscriber.target->single_use && StandingOf(subscriber) < Standing::kExcused &&
          (subscriber.target->may_return || subscriber.presence.disrupted() ||
           subscriber.presence.ended() || departure.at <= Now());
 }
 
 Standing PublisherCore::StandingOf(const TopicSubscriber& subscriber) {
   const Candidate& target = *subscriber.target;
-  if (subscriber.presence.evicted() ||
-      (target.single_use && (subscriber.has_group ? target.drained : target.draining)) ||
+  if (subscriber.presence.evicted() || (target.single_use && target.draining) ||
       (target.drained && !to_->selector().where().empty()) ||
       (target.pattern != nullptr &&
        target.pattern->fate == PatternSubscription::Fate::kUnsubscribed))
@@ -248,7 +245,7 @@ SubscriberPtr PublisherCore::StandIn(const TopicSubscriber& subscriber, bool pre
 SubscriberPtr PublisherCore::ExpectedStandIn(const Name& worker) {
   if (!audience_.grouped() || IsNameOfPattern(worker.text()) || !to_->selector().under())
     return nullptr;
-  const size_t segments = audience_.GroupSegments();
+  const size_t segments = GroupSegments();
   const std::string_view group = GroupOf(worker, segments);
   for (const auto& [key, other] : subscribers_) {
     if (other->presence.expected() && GroupOf(key.first, segments) == group && IsAway(*other))
@@ -343,11 +340,9 @@ bool PublisherCore::HandOver(const SubscriberPtr& gone) {
   TopicSubscriber& subscriber = *gone;
   const Target target = subscriber.target->target;
   SubscriberPtr next;
-  for (const CandidatePtr& holder :
-       audience_.OutboxOf(*subscriber.target).Holders(target.name, /*with_away=*/true)) {
+  for (const CandidatePtr& holder : audience_.OutboxOf(*subscriber.target).Holders(target.name)) {
     // If the holder has had later messages, these would arrive out of order.
-    if (holder->target.epoch > std::max(target.epoch, subscriber.last_sibling) &&
-        SubscriberOf(holder)->first == 0)
+    if (holder->target.epoch > target.epoch && SubscriberOf(holder)->first == 0)
       next = SubscriberOf(holder);
   }
   if (subscriber.successor != nullptr || subscriber.presence.overtaken())
@@ -412,13 +407,10 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   SubscriberQueue& queue = subscriber.queue;
   CandidatePtr successor;
   bool replaced = false;
-  for (CandidatePtr& holder :
-       audience_.OutboxOf(*subscriber.target).Holders(target.name, /*with_away=*/true)) {
+  for (CandidatePtr& holder : audience_.OutboxOf(*subscriber.target).Holders(target.name)) {
     // The watch runs on another thread. An unused holder has appeared since HandOver looked, and
     // will still get the queue.
-    if (holder->target.epoch <= std::max(target.epoch, subscriber.last_sibling) ||
-        SubscriberOf(holder)->first == 0)
-      continue;
+    if (holder->target.epoch <= target.epoch || SubscriberOf(holder)->first == 0) continue;
     // Take a holder on its member for its replacement if the two were listed together only for messages
     // that this one has not handled. The list can be stale while the directory is incomplete.
     replaced |= holder->target.member == target.member && !queue.empty() &&
@@ -429,15 +421,15 @@ void PublisherCore::Relocate(const SubscriberPtr& gone, const absl::Status& why)
   // A new holder that fails to start is missing too, but its name is still expected.
   const bool may_be_unstarted =
       subscriber.presence.inherits() && IsNoSuchTarget(why) && successor == nullptr;
-  const bool left = replaced || DepartureOf(subscriber).deliberate ||
-                    (!may_be_unstarted &&
-                     subscriber.HasUnsubscribed(why, successor.get(), DepartureOf(subscriber)));
+  const bool left =
+      replaced || DepartureOf(subscriber).deliberate ||
+      (!may_be_unstarted && HasUnsubscribed(*subscriber.target, why, successor.get()));
   if (left) subscriber.presence.OnUnsubscribed();
   // Choose again which worker keeps its group's jobs, because another may still be expected.
   if (left && audience_.grouped() && std::ranges::contains(vanished_, gone)) audience_.Reset();
   // Keep the queue for a later holder while the actor still stops, or until the directory has said
   // whether a missing name has one.
-  const bool stops = IsClosed(why) && successor == nullptr && !subscriber.single_use() &&
+  const bool stops = IsClosed(why) && successor == nullptr && !subscriber.target->single_use &&
                      !subscriber.target->follows_actor && DepartureOf(subscriber).at > Now();
   const bool dropped = left && !missing && !stops;
   if (dropped) subscriber.presence.OnLeft();

@@ -17,11 +17,7 @@ bool PublisherCore::HasWorker() {
            StandIn(*one, /*present=*/true) != nullptr;
   };
   const auto expected = [this](const SubscriberPtr& one) {
-    // Let the job wait here for a worker that can't return under its name, so that it fails as not sent.
-    const Standing worst =
-        one->target->ends_with_its_name() ? Standing::kPresent : Standing::kOverdue;
-    return one->presence.expected() && StandingOf(*one) <= worst &&
-           !(one->target->single_use && one->target->draining);
+    return one->presence.expected() && StandingOf(*one) < Standing::kExcused;
   };
   return std::ranges::any_of(addressed_, listed) || std::ranges::any_of(vanished_, expected);
 }

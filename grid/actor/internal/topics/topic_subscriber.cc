@@ -30,35 +30,34 @@ bool PatternMoves(const Candidate& target) {
 
 }  // namespace
 
-bool TopicSubscriber::HasUnsubscribed(const absl::Status& why, const Candidate* later,
-                                      const Departure& departure) const {
+bool HasUnsubscribed(const Candidate& target, const absl::Status& why, const Candidate* successor) {
   const bool refused = IsNoSuchTarget(why) || IsClosed(why);
   // A single-use name that has vanished may register again after a lost lease. If its member stops
   // instead, the name is marked as draining, but only for the publishers of other nodes.
-  if (single_use()) return (refused && (!IsVanished(why) || target->here)) || target->draining;
-  if (later != nullptr && (target->follows_actor || target->exclusive ||
-                           (later->target.member == target->target.member &&
-                            later->incarnation != target->incarnation)))
+  if (target.single_use) return (refused && (!IsVanished(why) || target.here)) || target.draining;
+  if (successor != nullptr && (target.follows_actor || target.exclusive ||
+                               (successor->target.member == target.target.member &&
+                                successor->incarnation != target.incarnation)))
     return true;
-  return refused && FateOf(why) == TargetFate::kEnded && !IsVanished(why) && !target->may_return &&
-         departure.presence != Entry::Presence::kAway;
+  return refused && FateOf(why) == TargetFate::kEnded && !IsVanished(why) && !target.may_return;
 }
 
 Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy) const {
   if (!IsAbsent()) return Standing::kPresent;
   if (by_name != nullptr || !HasStoppedHost()) return Standing::kOverdue;
   // Excuse a function whose member has stopped, because the list may lag behind that stop.
-  if (ends_with_its_name()) return Standing::kExcused;
+  if (target->ends_with_its_name()) return Standing::kExcused;
   return progress + policy.hand_over <= now ? Standing::kOverdue : Standing::kAway;
 }
 
 Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy,
                                      const Departure& departure) const {
   if (departure.deliberate) return Standing::kLeft;
-  if (target->drained || presence.unsubscribed()) return Standing::kExcused;
+  if (target->drained || presence.unsubscribed() || departure.Excuses(*target))
+    return Standing::kExcused;
   if (!presence.ended() && !presence.disrupted() && !presence.stalled() && by_name == nullptr)
     return Standing::kPresent;
-  if (ends_with_its_name() && departure.at <= now) return Standing::kExcused;
+  if (target->ends_with_its_name() && departure.at <= now) return Standing::kExcused;
   const bool failed = by_name == nullptr && IsAbsent() && !HasStoppedHost();
   return failed || departure.at <= now - policy.hand_over ? Standing::kOverdue : Standing::kAway;
 }

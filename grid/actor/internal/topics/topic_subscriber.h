@@ -88,15 +88,12 @@ enum class Standing {
   kLeft,     // nothing is queued
 };
 
+// Whether the rejection `why` says that `target` has unsubscribed. `successor`: a later holder of its
+// name that has had messages, or null.
+bool HasUnsubscribed(const Candidate& target, const absl::Status& why, const Candidate* successor);
+
 struct TopicSubscriber {
   bool awaits_room() const { return place != nullptr && !place->retried.has_value(); }
-  // As in Candidate, except that a worker stays away for its group.
-  bool single_use() const { return target->single_use && !has_group; }
-  bool ends_with_its_name() const { return target->ends_with_its_name() && !has_group; }
-  // Whether the rejection `why` says that it has unsubscribed. `later`: a later holder of its name
-  // that has had messages, or null.
-  bool HasUnsubscribed(const absl::Status& why, const Candidate* later,
-                       const Departure& departure) const;
   // Whether it is stalled, and its member is suspect or down. The membership alone may still speak
   // of the process before a restart.
   bool IsAbsent() const { return presence.stalled() && HasFailedHost(); }
@@ -141,8 +138,6 @@ struct TopicSubscriber {
   uint64_t waits = 0;                             // the number of the current wait
 
   SubscriberPresence presence = {};
-  bool has_group = false;     // see Audience::HasGroup
-  uint64_t last_sibling = 0;  // the holders of its shared name up to this epoch are no successors
   bool ready = false;                            // it is in TopicMember::ready
   uint64_t first = 0;                            // the position of its first message; 0: unused
   std::shared_ptr<RecipientsCore> by_name = {};  // set for an actor of Kind::subscriptions

@@ -240,18 +240,6 @@ void DirectoryCore::OnGranted(TimePoint until, const LeaseGrant& grant, bool all
   renew_again_ |= grant.fresh && goes_on && AllClaimed();
   SetLapseTimer();
   WakeAll();
-  UpdateCopy();
-}
-
-void DirectoryCore::UpdateCopy() {
-  std::shared_ptr<DirectoryWatch> copy = copy_.lock();
-  if (stopped_ || backend_->NeedsCopy() == (copy != nullptr)) return;
-  if (copy != nullptr) return copy->End(absl::CancelledError("this member is no voter"));
-  copy_ = copy = std::make_shared<DirectoryWatch>(
-      shared_from_this(), Selector::Under(Path::Root()).WithAway(), WatchUse::kCopy, nullptr);
-  watches_.emplace(copy.get(), copy);
-  backend_->OnCopy(std::shared_ptr<const WatchView>(copy, &copy->view()));
-  copy->Start();
 }
 
 void DirectoryCore::OnClaimed() {
@@ -325,9 +313,7 @@ void DirectoryCore::Forget(HeldRegistration* hold) {
 }
 
 void DirectoryCore::Forget(DirectoryWatch* watch) {
-  const bool counted = watch->use() != WatchUse::kCopy;
   watches_.erase(watch);
-  if (!counted) return;
   readers_ -= watch->use() == WatchUse::kReader;
   --stats_[&DirectoryStats::watches];
   stats_[&DirectoryStats::coalesced] += watch->view().coalesced();
@@ -530,15 +516,14 @@ void DirectoryCore::FinishRegister(RegisterOperation& operation, absl::Status st
   operation.completion.Complete(&io_, Registration(std::move(hold)));
 }
 
-void DirectoryCore::Deregister(const Name& name, uint64_t epoch, uint64_t request, Return returns,
+void DirectoryCore::Deregister(const Name& name, uint64_t epoch, uint64_t request,
                                RetryLoop::Done finished) {
   if (stopped_) return finished(IoGate::StoppedError());
   const DeregisterCall call{.member = options_.member,
                             .incarnation = incarnation_,
                             .name = name,
                             .epoch = epoch,
-                            .request = request,
-                            .returns = returns};
+                            .request = request};
   ++deregistering_;
   StartLoop(
       TimePoint::max(),
@@ -571,7 +556,6 @@ absl::StatusOr<Resolution> DirectoryCore::Resolved(const Selector& selector,
   std::optional<std::vector<Entry>> seen = LastSeen(selector, text);
   if (!seen.has_value()) return found.status();
   ++stats_[&DirectoryStats::stale];
-  std::erase_if(*seen, [&](const Entry& entry) { return !selector.Matches(entry); });
   return Resolution{.entries = *std::move(seen), .stale = true};
 }
 
@@ -579,8 +563,8 @@ std::optional<std::vector<Entry>> DirectoryCore::LastSeen(const Selector& select
                                                           const std::string& text) {
   // A watch knows of it later than any Resolve.
   for (const auto& [address, watch] : watches_) {
-    if (watch->use() != WatchUse::kFeed && watch->use() != WatchUse::kCopy &&
-        watch->view().filled() && watch->view().selector() == selector) {
+    if (watch->use() != WatchUse::kFeed && watch->view().filled() &&
+        watch->view().selector() == selector) {
       return watch->view().Entries();
     }
   }

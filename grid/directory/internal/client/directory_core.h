@@ -130,7 +130,7 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   // Removes a registration of this session, however long it takes; `epoch` 0: what a Register that
   // was given up may have left in the directory.
   void Deregister(
-      const Name& name, uint64_t epoch, uint64_t request, Return returns = Return::kAsBefore,
+      const Name& name, uint64_t epoch, uint64_t request,
       RetryLoop::Done finished = [](const absl::Status&) {});
 
  private:
@@ -145,7 +145,6 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   std::shared_ptr<RetryLoop> StartLoop(TimePoint deadline, RetryLoop::Attempt attempt,
                                        RetryLoop::Done finished);
   void WakeAll();
-  void UpdateCopy();
   void Probe();
   void OnProbed(const absl::StatusOr<std::vector<Entry>>& found);
   void EndAll(const absl::Status& why);
@@ -210,7 +209,6 @@ class DirectoryCore final : public std::enable_shared_from_this<DirectoryCore> {
   std::optional<LoopTimer> probe_timer_;
   bool probing_ = false;  // the timer is set, or the probe is in flight
   std::map<DirectoryWatch*, std::shared_ptr<DirectoryWatch>, OldestFirst> watches_;
-  std::weak_ptr<DirectoryWatch> copy_;               // see DirectoryBackend::NeedsCopy
   std::map<std::string, std::vector<Entry>> cache_;  // by selector
   std::list<std::string> cached_;                    // the oldest first
   std::optional<RetryTimer> renew_timer_;

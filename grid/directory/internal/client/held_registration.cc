@@ -101,7 +101,7 @@ void HeldRegistration::Release(Completion<absl::Status> completion) {
   }
   Lose(absl::CancelledError("the registration was released"));
   const Entry entry = this->entry();
-  core_->Deregister(entry.name, entry.epoch, request_, returns_,
+  core_->Deregister(entry.name, entry.epoch, request_,
                     [&io = core_->io(), done = std::move(completion)](absl::Status status) mutable {
                       if (done) done.Complete(&io, std::move(status));
                     });
@@ -144,9 +144,7 @@ void HeldRegistration::EndClaim(const absl::Status& status) {
   // It is lost here, and may now be the session's all the same.
   if (over_ && (status.ok() || MayPass(status))) {
     const Entry entry = this->entry();
-    const bool released = absl::IsCancelled(token().why());
-    core_->Deregister(entry.name, entry.epoch, request_,
-                      released ? returns_.load() : Return::kExpected);
+    core_->Deregister(entry.name, entry.epoch, request_);
   }
 }
 

@@ -17,10 +17,6 @@ namespace {
 
 using WatchReaderStream = decltype(kDirectoryWatch)::CallerStream;
 
-// Keep the window of a copy small, because on a slow link the whole table would delay votes and renewals.
-constexpr decltype(kDirectoryWatch) kDirectoryCopy{
-    reserved::kWatchNames, {.out = 16, .window = {.bytes = 8 << 10, .max_bytes = 8 << 10}}};
-
 // What keeps us from asking the table is no answer of its own, whatever it is: it may be otherwise
 // the next time.
 absl::Status NotReached(const absl::Status& why) {
@@ -54,19 +50,15 @@ class WatchReader final : public std::enable_shared_from_this<WatchReader> {
   void Start(const Connection& server, const Selector& selector,
              std::chrono::milliseconds timeout) {
     const bool feed = sink_.use() == WatchUse::kFeed;
-    const bool copy = sink_.use() == WatchUse::kCopy;
     absl::StatusOr<WatchReaderStream> stream =
-        (copy ? kDirectoryCopy : kDirectoryWatch)
-            .Open(server,
-                  {.selector = selector.ToString(),
-                   .follow = follow_,
-                   .cache = sink_.use() == WatchUse::kCache,
-                   .feed = feed ? selector.ToString() : "",
-                   .confirms = true,
-                   .patterns = sink_.use() == WatchUse::kPatterns,
-                   .away = selector.with_away(),
-                   .copy = copy},
-                  {.timeout = timeout, .priority = copy ? Priority::kBulk : Priority::kControl});
+        kDirectoryWatch.Open(server,
+                             {.selector = selector.ToString(),
+                              .follow = follow_,
+                              .cache = sink_.use() == WatchUse::kCache,
+                              .feed = feed ? selector.ToString() : "",
+                              .confirms = true,
+                              .patterns = sink_.use() == WatchUse::kPatterns},
+                             {.timeout = timeout, .priority = Priority::kControl});
     if (!stream.ok()) {
       gate_->PostTo(weak_from_this(),
                     [why = stream.status()](WatchReader& self) { self.End(why); });
@@ -189,8 +181,7 @@ RegisterMessage ToRegisterMessage(const RegisterCall& call) {
           .name = call.name.text(),
           .shared = call.holding == Holding::kShared,
           .attributes = call.attributes,
-          .claim = call.claim,
-          .tracked = call.tracked};
+          .claim = call.claim};
 }
 
 class HostedBackend final : public DirectoryBackend {
@@ -263,8 +254,7 @@ class HostedBackend final : public DirectoryBackend {
         {.incarnation = call.incarnation,
          .name = call.name.text(),
          .epoch = call.epoch,
-         .request = call.request,
-         .returns = std::to_underlying(call.returns)},
+         .request = call.request},
         limit, std::move(done), Nothing);
   }
 

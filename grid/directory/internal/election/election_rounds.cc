@@ -149,12 +149,6 @@ ElectionStatus ElectionRounds::status() const {
   return status;
 }
 
-bool ElectionRounds::IsOneOfSeveralVoters() const {
-  std::lock_guard lock(mutex_);
-  const std::vector<std::string>& voters = election_.lists().voters;
-  return voters.size() > 1 && std::ranges::contains(voters, self_);
-}
-
 void ElectionRounds::Start() {
   gate_->PostTo(weak_from_this(), [](ElectionRounds& self) {
     self.timer_.emplace(self.io_, *self.clock_, [&self] { self.Round(); });
@@ -337,9 +331,7 @@ void ElectionRounds::OpenTable(const Election::Term& term) {
     if (table.expected.empty()) table.grace_end = TimePoint::min();
   }
   term_ = last_term_ = term.number;
-  const std::shared_ptr<const WatchView> copy = copy_.lock();
-  host_->Open(std::move(table), term.until,
-              copy != nullptr ? copy->Entries() : std::vector<Entry>());
+  host_->Open(std::move(table), term.until);
   // The next round reserves epochs above those of the table.
   gate_->PostTo(weak_from_this(), [](ElectionRounds& self) { self.Round(); });
 }

@@ -7,7 +7,6 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "grid/directory/internal/away.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
 #include "grid/directory/internal/incarnation.h"
 
@@ -64,7 +63,7 @@ struct EtcdBackend::Opening {
   LeaseCall call;
   TimePoint deadline;
   Done<LeaseGrant> done;
-  uint64_t lease = 0, away_lease = 0;
+  uint64_t lease = 0;
 };
 
 void EtcdBackend::Renew(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
@@ -102,7 +101,7 @@ void EtcdBackend::ReplaceOlder(const std::shared_ptr<Opening>& opening) {
                 [this, opening](absl::StatusOr<json::object> answer) {
                   if (!answer.ok()) return opening->done(answer.status());
                   const std::vector<json::object> pairs = Pairs(*answer);
-                  if (pairs.empty()) return GrantAwayLease(opening);
+                  if (pairs.empty()) return PutMember(opening);
                   const json::object value = ValueObject(pairs[0]);
                   if (absl::Status replaced = MayReplace(opening->call, value); !replaced.ok()) {
                     gateway_->Ask("/v3/lease/revoke", {{"ID", std::to_string(opening->lease)}},
@@ -119,7 +118,7 @@ void EtcdBackend::ReplaceOlder(const std::shared_ptr<Opening>& opening) {
                                   if (!revoked.ok() && !absl::IsNotFound(revoked.status())) {
                                     return opening->done(revoked.status());
                                   }
-                                  GrantAwayLease(opening);
+                                  PutMember(opening);
                                 });
                 });
 }
@@ -162,16 +161,6 @@ void EtcdBackend::Yield(LeaseCall call, Duration limit, Done<LeaseGrant> done) {
                    });
 }
 
-void EtcdBackend::GrantAwayLease(const std::shared_ptr<Opening>& opening) {
-  gateway_->Ask("/v3/lease/grant", {{"TTL", std::to_string(ttl_s_ + kAwayTime.count())}},
-                opening->deadline - gateway_->Now(),
-                [this, opening](absl::StatusOr<json::object> answer) {
-                  if (!answer.ok()) return opening->done(answer.status());
-                  opening->away_lease = JsonNumber(*answer, "ID");
-                  PutMember(opening);
-                });
-}
-
 void EtcdBackend::PutMember(const std::shared_ptr<Opening>& opening) {
   const std::string key = MemberKey(prefix_, opening->call.member);
   json::object session{{"incarnation", opening->call.incarnation},
@@ -191,7 +180,6 @@ void EtcdBackend::PutMember(const std::shared_ptr<Opening>& opening) {
                   }
                   incarnation_ = opening->call.incarnation;
                   lease_ = opening->lease;
-                  away_lease_ = opening->away_lease;
                   member_ = {.value = value, .created = Revision(*answer)};
                   member_.changed = member_.created;
                   opening->done(LeaseGrant{.fresh = true, .earlier = earlier_});
@@ -207,25 +195,20 @@ void EtcdBackend::KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> don
                   if (JsonNumber(JsonObject(*answer, "result"), "TTL") == 0) {
                     return ExplainEnd(std::move(call), lease, left, std::move(done));
                   }
-                  // Send one request at a time, because a second connection would need DNS. The
-                  // renewal depends on none of the further ones.
-                  gateway_->Ask("/v3/lease/keepalive", {{"ID", std::to_string(away_lease_)}},
-                                attempt_, [this, call](const auto&) { CheckKeys(call); });
+                  // Once in a lease, and for the next renewal, so that none depends on a second request.
+                  // Read one key at a time, because a second connection would need DNS.
+                  if (std::exchange(member_.check_due, false)) {
+                    CheckMemberKey(call.member, attempt_);
+                  } else if (gateway_->Now() >= look_at_) {
+                    look_at_ = gateway_->Now() + std::chrono::seconds(ttl_s_);
+                    member_.check_due = true;
+                    if (call.process.id != 0)
+                      LookForSuccessor(call.member, left, [](const absl::Status&) {});
+                  }
+                  gateway_->RetryRefusedWrite(MemberKey(prefix_, call.member), attempt_,
+                                              std::chrono::seconds(ttl_s_));
                   done(LeaseGrant());
                 });
-}
-
-// Reads each of the two keys once in a lease, for the next renewal.
-void EtcdBackend::CheckKeys(const LeaseCall& call) {
-  if (std::exchange(member_.check_due, false)) {
-    CheckMemberKey(call.member, attempt_);
-  } else if (gateway_->Now() >= look_at_) {
-    look_at_ = gateway_->Now() + std::chrono::seconds(ttl_s_);
-    member_.check_due = true;
-    if (call.process.id != 0) LookForSuccessor(call.member, attempt_, [](const absl::Status&) {});
-  }
-  gateway_->RetryRefusedWrite(MemberKey(prefix_, call.member), attempt_,
-                              std::chrono::seconds(ttl_s_));
 }
 
 // A lease outlives a key that was deleted, or that a restore has set back.
@@ -337,16 +320,13 @@ void EtcdBackend::RegisterNow(RegisterCall call, Duration limit, Done<Entry> don
   }
   const std::string value = ValueText(prefix_, call.member, call.incarnation, call.request,
                                       call.holding, call.attributes, offset_.value);
-  json::array steps;
-  steps.push_back(Put(key, value, mine ? lease_ : 0));
-  if (MayBeAway(call.name)) AddAwaySteps(call, value, steps);
   registering_.insert(call.request);
   gateway_->Ask("/v3/kv/txn",
-                Transaction(std::move(compare), std::move(steps),
+                Transaction(std::move(compare), {Put(key, value, mine ? lease_ : 0)},
                             {Find(first, behind), Find(session), Find(etcd::OffsetKey(prefix_))}),
                 limit,
                 [this, call = std::move(call), key, lease, mine, compared = member_.changed,
-                 offset = offset_.value, deadline = gateway_->Now() + limit,
+                 offset = offset_.value,
                  done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
                   registering_.erase(call.request);
                   if (absl::IsNotFound(answer.status())) return done(Lapsed(lease));
@@ -354,17 +334,18 @@ void EtcdBackend::RegisterNow(RegisterCall call, Duration limit, Done<Entry> don
                     if (compared == member_.changed) unanswered_ = compared;
                     return done(answer.status());
                   }
-                  if (!Succeeded(*answer)) return done(Refused(call, mine, *answer));
-                  Entry entry{.name = call.name,
-                              .holding = call.holding,
-                              .epoch = Revision(*answer) + offset,
-                              .member = call.member,
-                              .incarnation = call.incarnation,
-                              .attributes = call.attributes};
-                  keys_[entry.epoch] = {key, Revision(*answer),
-                                        AwayKey(call.name, call.incarnation, call.request)};
-                  ReplaceAway(std::move(entry), *answer, deadline - gateway_->Now(),
-                              std::move(done));
+                  absl::StatusOr<Entry> entry = Entry{.name = call.name,
+                                                      .holding = call.holding,
+                                                      .epoch = Revision(*answer) + offset,
+                                                      .member = call.member,
+                                                      .incarnation = call.incarnation,
+                                                      .attributes = call.attributes};
+                  if (Succeeded(*answer)) {
+                    keys_[entry->epoch] = {key, Revision(*answer)};
+                  } else {
+                    entry = Refused(call, mine, *answer);
+                  }
+                  done(std::move(entry));
                 });
 }
 
@@ -382,8 +363,7 @@ absl::StatusOr<Entry> EtcdBackend::Refused(const RegisterCall& call, bool mine,
     std::optional<Entry> other = EntryOf(prefix_, pair);
     if (!other.has_value()) continue;
     if (IsOf(call, *other, pair)) {  // whose answer was lost
-      keys_[other->epoch] = {EtcdBytes(pair, "key"), JsonNumber(pair, "create_revision"),
-                             AwayKey(call.name, call.incarnation, call.request)};
+      keys_[other->epoch] = {EtcdBytes(pair, "key"), JsonNumber(pair, "create_revision")};
       return *std::move(other);
     }
     const bool conflict =
@@ -406,16 +386,14 @@ absl::StatusOr<Entry> EtcdBackend::Refused(const RegisterCall& call, bool mine,
 void EtcdBackend::UpdateNow(UpdateCall call, Duration limit, StatusDone done) {
   const auto key = keys_.find(call.epoch);
   const std::string name = call.name.text();
-  const auto [at, created, away, replaced_away] =
+  const auto [at, created] =
       key == keys_.end() ? OwnKey{prefix_ + "!none", call.epoch} : key->second;
   const Holding holding = at.ends_with(kMark) ? Holding::kExclusive : Holding::kShared;
   // The request stays, as a shared key shows it; an exclusive one's is not asked for any more.
   const std::string value = ValueText(prefix_, call.member, call.incarnation, 0, holding,
                                       call.attributes, call.epoch - created);
-  json::array steps;
-  steps.push_back(Put(at, value, lease_));
-  if (!away.empty()) steps.push_back(Put(away, value, away_lease_));
-  gateway_->Ask("/v3/kv/txn", Transaction({Created(at, "", created)}, std::move(steps)), limit,
+  gateway_->Ask("/v3/kv/txn", Transaction({Created(at, "", created)}, {Put(at, value, lease_)}),
+                limit,
                 [this, lease = lease_, name, epoch = call.epoch,
                  done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
                   if (absl::IsNotFound(answer.status())) return done(Lapsed(lease));
@@ -468,16 +446,9 @@ void EtcdBackend::Remove(DeregisterCall call, Duration limit, StatusDone done) {
   const std::string first = absl::StrCat(prefix_, call.name.text(), "!");
   const auto known = keys_.find(call.epoch);
   if (call.epoch != 0 && known != keys_.end()) {
-    const auto& [key, created, away, replaced_away] = known->second;
-    const bool expected =
-        call.returns == Return::kExpected || (call.returns == Return::kAsBefore && replaced_away);
-    if (expected && !away.empty()) return KeepAsAway(std::move(call), limit, std::move(done));
-    // Delete the away key first, so that no watch takes the name for away.
-    json::array steps;
-    if (!away.empty()) steps.push_back(etcd::Delete(away));
-    steps.push_back(etcd::Delete(key));
+    const auto [key, created] = known->second;
     return gateway_->Ask(
-        "/v3/kv/txn", Transaction({Created(key, "", created)}, std::move(steps)), limit,
+        "/v3/kv/txn", Transaction({Created(key, "", created)}, {etcd::Delete(key)}), limit,
         [this, epoch = call.epoch,
          done = std::move(done)](const absl::StatusOr<json::object>& answer) mutable {
           if (answer.ok()) keys_.erase(epoch);
@@ -494,8 +465,7 @@ void EtcdBackend::Remove(DeregisterCall call, Duration limit, StatusDone done) {
         for (const json::object& pair : Pairs(*answer)) {
           const std::optional<Entry> entry = EntryOf(prefix_, pair);
           if (!entry.has_value() || !IsOf(call, *entry, pair)) continue;
-          keys_[entry->epoch] = {EtcdBytes(pair, "key"), JsonNumber(pair, "create_revision"),
-                                 AwayKey(call.name, call.incarnation, call.request)};
+          keys_[entry->epoch] = {EtcdBytes(pair, "key"), JsonNumber(pair, "create_revision")};
           call.epoch = entry->epoch;
           return Remove(std::move(call), deadline - gateway_->Now(), std::move(done));
         }

@@ -6,15 +6,10 @@
 // lease, so they disappear with it. The member has a key, too, which names that lease: a new
 // incarnation revokes the old one's.
 //
-// etcd writes nothing when a lease expires. So each registration has an away key from the start, under a
-// second lease that outlasts the session. A release deletes that key too, or moves it to a lease that is
-// not renewed.
-//
 // An operation that waits for its turn (request_turns.h) behind others with longer limits ends after
 // its own, without having been sent.
 //
-// Flush is in etcd_flush.cc, reading in etcd_reading.cc, and the away keys in etcd_away.cc. See
-// DirectoryBackend for the thread.
+// Flush is in etcd_flush.cc, and reading in etcd_reading.cc. See DirectoryBackend for the thread.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_BACKEND_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_BACKEND_H_
 
@@ -67,14 +62,11 @@ class EtcdBackend final : public DirectoryBackend {
   struct OwnKey {
     std::string key;
     uint64_t created = 0;  // revision
-    std::string away = {};  // its away key; empty: none
-    bool replaced_away = false;
   };
 
   // A new session, step by step: grants a lease, revokes an older session's, puts the member's key.
   void Grant(const std::shared_ptr<Opening>& opening);
   void ReplaceOlder(const std::shared_ptr<Opening>& opening);
-  void GrantAwayLease(const std::shared_ptr<Opening>& opening);
   void PutMember(const std::shared_ptr<Opening>& opening);
   // etcd can't refuse the renewals of a session. So a successor leaves a key, and the session's own
   // process ends the session when it finds that key.
@@ -82,7 +74,6 @@ class EtcdBackend final : public DirectoryBackend {
   void LookForSuccessor(const std::string& member, Duration limit, StatusDone done);
   void Yield(LeaseCall call, Duration limit, Done<LeaseGrant> done);
   void KeepAlive(LeaseCall call, Duration limit, Done<LeaseGrant> done);
-  void CheckKeys(const LeaseCall& call);
   void CheckMemberKey(const std::string& member, Duration limit);
   // `lease` or the member's key is gone: completes with the reason.
   void ExplainEnd(LeaseCall call, uint64_t lease, Duration limit, Done<LeaseGrant> done);
@@ -98,14 +89,6 @@ class EtcdBackend final : public DirectoryBackend {
   // The lease has gone, and our session with it.
   absl::Status Lapsed(uint64_t lease);
   void Remove(DeregisterCall call, Duration limit, StatusDone done);
-  // Empty if the name may not be away.
-  std::string AwayKey(const Name& name, uint64_t incarnation, uint64_t request) const;
-  // Adds the steps that put the away key of a registration, and that delete or count the name's other ones.
-  void AddAwaySteps(const RegisterCall& call, const std::string& value, json::array& steps) const;
-  // Follows those steps: removes the away entries that the new `holder` replaces, if they have not.
-  void ReplaceAway(Entry holder, const json::object& answer, Duration limit, Done<Entry> done);
-  // Deletes only the first key of a registration that is in `keys_`.
-  void KeepAsAway(DeregisterCall call, Duration limit, StatusDone done);
   void Outdate(const std::string& member, Duration limit, StatusDone done);
   void SawSession(const json::object& pair);
   void SawOffset(const std::vector<json::object>& pairs);
@@ -120,12 +103,6 @@ class EtcdBackend final : public DirectoryBackend {
   uint64_t incarnation_ = 0;  // the one that has lease_
   std::shared_ptr<EtcdFlushProgress> flush_progress_;
   uint64_t lease_ = 0;        // 0: none
-  uint64_t away_lease_ = 0;   // of the away keys of this session
-  // Of the away keys of released names, and until when further ones may join it.
-  struct {
-    uint64_t id = 0;
-    TimePoint open_until = TimePoint::min();
-  } release_lease_;
   bool replaced_ = false;     // a newer incarnation has revoked it, and was there when last asked
   // The member's key, which names its lease. Registrations compare its revision.
   struct {

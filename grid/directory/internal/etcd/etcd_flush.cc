@@ -191,13 +191,7 @@ class EtcdFlush final : public std::enable_shared_from_this<EtcdFlush> {
       progress_.unlisted->begin = KeyAfter(EtcdBytes(pairs.back(), "key"), prefix_.size());
     }
     for (json::object& pair : pairs) {
-      const std::optional<Entry> entry = etcd::EntryOf(prefix_, pair);
-      if (!entry.has_value()) continue;
-      if (entry->presence != Entry::Presence::kAway) {
-        progress_.unjudged.push_back(std::move(pair));
-      } else if (JsonNumber(pair, "lease") == 0) {
-        NoteForRemoval(pair);  // any other away key expires, as after the end of any session
-      }
+      if (etcd::EntryOf(prefix_, pair).has_value()) progress_.unjudged.push_back(std::move(pair));
     }
     JudgeByLeases();
   }

@@ -37,18 +37,6 @@ json::object PutWithoutLease(const std::string& key, const std::string& value) {
   return {{"request_put", json::object{{"key", EtcdBase64(key)}, {"value", EtcdBase64(value)}}}};
 }
 
-json::object ChangeLease(const std::string& key, uint64_t lease) {
-  return {{"request_put", json::object{{"key", EtcdBase64(key)},
-                                       {"ignore_value", true},
-                                       {"lease", std::to_string(lease)}}}};
-}
-
-json::object Count(const std::string& begin, const std::string& end) {
-  json::object range = Range(begin, end);
-  range["count_only"] = true;
-  return {{"request_range", std::move(range)}};
-}
-
 json::object Find(const std::string& begin, const std::string& end) {
   return {{"request_range", Range(begin, end)}};
 }
@@ -116,8 +104,7 @@ std::string ValueText(const std::string& prefix, const std::string& member, uint
                      {"request", request},
                      {"holding", json::string_view(how.data(), how.size())},
                      {"attributes", std::move(values)},
-                     {"prefix_bytes", prefix.size()},
-                     {"tracked", true}};
+                     {"prefix_bytes", prefix.size()}};
   if (offset != 0) value["offset"] = offset;
   return json::serialize(value);
 }
@@ -139,13 +126,12 @@ EtcdRange RangeOf(const std::string& prefix, const Selector& selector) {
   }
   if (selector.names().empty()) return {.begin = prefix + "!none", .end = prefix + "!none!"};
   return {.begin = prefix + selector.names().begin()->text() + kMark,
-          .end = prefix + selector.names().rbegin()->text() +
-                 (selector.with_away() ? kBehindAwayMark : kBehindMark)};
+          .end = prefix + selector.names().rbegin()->text() + kBehindMark};
 }
 
 std::optional<Entry> EntryOf(const std::string& prefix, const json::object& pair) {
   const std::string key = EtcdBytes(pair, "key");
-  const size_t mark = key.find_last_of(std::string{kMark, kAwayMark});
+  const size_t mark = key.rfind(kMark);
   if (!key.starts_with(prefix) || mark == std::string::npos || mark < prefix.size()) return {};
   // Skip the sessions and states of a cluster whose prefix looks like a name below ours.
   if (key.find_first_not_of("0123456789abcdef-", mark + 1) != std::string::npos) return {};
@@ -163,8 +149,6 @@ std::optional<Entry> EntryOf(const std::string& prefix, const json::object& pair
               .epoch = JsonNumber(pair, "create_revision") + JsonNumber(value, "offset"),
               .member = NormalName(JsonText(value, "member")),
               .incarnation = JsonNumber(value, "incarnation")};
-  if (!JsonTrue(value, "tracked")) entry.presence = Entry::Presence::kUntracked;
-  if (key[mark] == kAwayMark) entry.presence = Entry::Presence::kAway;
   for (const auto& [attribute, text] : JsonObject(value, "attributes")) {
     if (text.is_string()) entry.attributes.emplace(attribute, text.get_string());
   }

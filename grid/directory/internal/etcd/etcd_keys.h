@@ -2,7 +2,6 @@
 //
 //   grid/shop/cart/7!           an exclusive registration
 //   grid/shop/cart/7!18c2-3     a shared one: incarnation and request tell it apart
-//   grid/shop/cart/7"18c2-3     the away key of either: the same value, under a lease that lasts longer
 //   grid/!member/http://a:1     a member: the lease of its session
 //   grid/!flush                 while this key exists no name is given out
 //   grid/!epochs                the offset that new epochs add to their revision; none: 0
@@ -29,9 +28,6 @@ namespace grid::internal::etcd {
 // those of longer names.
 inline constexpr char kMark = '!';
 inline constexpr char kBehindMark = '"';
-// The same for an away key. It follows the name's other keys, which alone block a registration.
-inline constexpr char kAwayMark = kBehindMark;
-inline constexpr char kBehindAwayMark = '#';
 inline constexpr char kBehindNames = '{';  // above every byte that names have
 
 struct EtcdRange {
@@ -52,7 +48,7 @@ std::string OffsetKey(const std::string& prefix);
 EtcdRange RangeOf(const std::string& prefix, const Selector& selector);
 
 // The registration of one key; nothing for a key that is not one, can't be read, or belongs to a cluster
-// whose prefix begins alike. That of an away key is marked as away, even if the name is still held.
+// whose prefix begins alike.
 std::optional<Entry> EntryOf(const std::string& prefix, const json::object& pair);
 // The value of a registration, written and read; empty if it is no JSON object.
 std::string ValueText(const std::string& prefix, const std::string& member, uint64_t incarnation,
@@ -65,9 +61,7 @@ json::object Range(const std::string& begin, const std::string& end = {});
 // Parts of a transaction. A put is refused if its lease is not there, as 0 never is.
 json::object Put(const std::string& key, const std::string& value, uint64_t lease);
 json::object PutWithoutLease(const std::string& key, const std::string& value);
-json::object ChangeLease(const std::string& key, uint64_t lease);
 json::object Find(const std::string& begin, const std::string& end = {});
-json::object Count(const std::string& begin, const std::string& end);
 json::object Delete(const std::string& begin, const std::string& end = {});
 // A condition of a transaction: the key was created at `revision`; 0: there is no key.
 json::object Created(const std::string& begin, const std::string& end, uint64_t revision);

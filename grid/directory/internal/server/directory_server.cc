@@ -252,8 +252,7 @@ absl::StatusOr<Entry> RegisterFor(const Caller& caller, const internal::Register
                          .name = *std::move(name),
                          .holding = message.shared ? Holding::kShared : Holding::kExclusive,
                          .attributes = message.attributes,
-                         .claim = message.claim,
-                         .tracked = message.tracked},
+                         .claim = message.claim},
                         now);
 }
 
@@ -310,8 +309,7 @@ absl::StatusOr<Outcome> ServeDeregister(Registry& table, TimePoint now,
                                      .incarnation = message.incarnation,
                                      .name = *std::move(name),
                                      .epoch = message.epoch,
-                                     .request = message.request,
-                                     .returns = static_cast<internal::Return>(message.returns)},
+                                     .request = message.request},
                                     now));
 }
 
@@ -429,11 +427,10 @@ absl::Status ServeWatches(Registrar& registrar, const std::shared_ptr<internal::
         const WatchUse use = feed               ? WatchUse::kFeed
                              : message.cache    ? WatchUse::kCache
                              : message.patterns ? WatchUse::kPatterns
-                             : message.copy     ? WatchUse::kCopy
                                                 : WatchUse::kReader;
-        const auto watch = std::make_shared<ServedWatch>(
-            gate, std::move(stream), std::move(*selector).WithAway(message.away),
-            message.follow ? use : WatchUse::kLookup);
+        const auto watch =
+            std::make_shared<ServedWatch>(gate, std::move(stream), *std::move(selector),
+                                          message.follow ? use : WatchUse::kLookup);
         const auto stop = [gate, ending = std::weak_ptr<ServedWatch>(watch)] {
           gate->PostTo(ending, [](ServedWatch& self) { self.End(absl::OkStatus()); });
         };

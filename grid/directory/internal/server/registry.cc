@@ -1,8 +1,6 @@
 #include "grid/directory/internal/server/registry.h"
 
 #include <algorithm>
-#include <ranges>
-#include <tuple>
 
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/epoch_range.h"
@@ -15,7 +13,6 @@ namespace {
 using internal::CheckEpoch;
 using internal::IndexKeys;
 using internal::kMaxEpoch;
-using internal::Return;
 
 absl::Status NoSession(const std::string& member) {
   return absl::AbortedError(absl::StrCat(member, " has no session, or another one"));
@@ -28,13 +25,6 @@ Registry::Registry(RegistryOptions options)
       awaited_(options_.expected.begin(), options_.expected.end()),
       awaits_unknown_(awaited_.empty()),
       last_epoch_(std::min(options_.last_epoch, kMaxEpoch)) {}
-
-void Registry::Inherit(std::vector<Entry> entries) {
-  for (Entry& entry : entries) {
-    std::pair key(entry.name, entry.epoch);
-    inherited_.emplace(std::move(key), std::move(entry));
-  }
-}
 
 // --- Sessions ---
 
@@ -101,7 +91,7 @@ absl::Status Registry::OpenSession(const LeaseCall& call, TimePoint now) {
       return internal::AwaitsPredecessorError(call.member);
     }
     ++stats_.superseded;
-    EndSession(found, now);
+    EndSession(found);
   }
   if (sessions_.size() >= options_.limits.max_sessions) {
     ++stats_.session_limit;
@@ -118,19 +108,19 @@ void Registry::End(const LeaseCall& call, TimePoint now) {
   const auto found = sessions_.find(call.member);
   if (found == sessions_.end() || found->second.incarnation != call.incarnation) return;
   awaited_.erase(call.member);
-  EndSession(found, now);
+  EndSession(found);
 }
 
-void Registry::RemoveAll(Session& session, TimePoint now) {
+void Registry::RemoveAll(Session& session) {
   while (!session.holds.empty()) {
     const auto [epoch, name] = *session.holds.begin();
-    Remove(session, name, epoch, Return::kExpected, now);
+    Remove(session, name, epoch);
   }
 }
 
-void Registry::EndSession(Sessions::iterator found, TimePoint now) {
+void Registry::EndSession(Sessions::iterator found) {
   Session& session = found->second;
-  RemoveAll(session, now);
+  RemoveAll(session);
   if (session.flushed) --flushed_sessions_;
   expiries_.erase({session.expires, found->first});
   claiming_until_.erase(found->first);
@@ -144,17 +134,13 @@ void Registry::EndSession(Sessions::iterator found, TimePoint now) {
 void Registry::Expire(TimePoint now) {
   while (!expiries_.empty() && expiries_.begin()->first <= now) {
     ++stats_.expired;
-    EndSession(sessions_.find(expiries_.begin()->second), now);
+    EndSession(sessions_.find(expiries_.begin()->second));
   }
-  if (!inherited_.empty() && !InGrace(now)) {
-    for (auto& [key, entry] : std::exchange(inherited_, {})) KeepAsAway(std::move(entry), now);
-  }
-  away_.Expire(now);
 }
 
 std::optional<TimePoint> Registry::NextExpiry() const {
   if (expiries_.empty()) return std::nullopt;
-  return std::min(expiries_.begin()->first, away_.next_expiry());
+  return expiries_.begin()->first;
 }
 
 bool Registry::AwaitsMembers(TimePoint now) const {
@@ -166,9 +152,7 @@ bool Registry::InGrace(TimePoint now) const {
                                            [now](const auto& one) { return now < one.second; });
 }
 
-bool Registry::IsComplete(TimePoint now) {
-  // List the inherited entries first, because a complete list must have them.
-  if (!inherited_.empty()) Expire(now);
+bool Registry::IsComplete(TimePoint now) const {
   return !InGrace(now) && std::none_of(returning_until_.begin(), returning_until_.end(),
                                        [now](const auto& one) { return now < one.second; });
 }
@@ -274,18 +258,14 @@ Entry Registry::Insert(Session& session, const RegisterCall& call) {
   } else {
     last_epoch_ = std::max(last_epoch_, epoch);
     ++stats_.claimed;
-    inherited_.erase({call.name, epoch});
   }
   Entry entry{.name = call.name,
               .holding = call.holding,
               .epoch = epoch,
               .member = call.member,
               .incarnation = call.incarnation,
-              .attributes = call.attributes,
-              .presence = call.tracked ? Entry::Presence::kHeld : Entry::Presence::kUntracked};
-  const auto record = names_[call.name.text()]
-                          .insert_or_assign(epoch, Record{.entry = entry, .request = call.request})
-                          .first;
+              .attributes = call.attributes};
+  names_[call.name.text()].insert_or_assign(epoch, Record{.entry = entry, .request = call.request});
   session.holds.insert_or_assign(epoch, call.name);
   ++stats_.entries;
   if (call.name.realm() == kSystemRealm && ++session.system_names <= kFreeSystemNames) {
@@ -293,7 +273,6 @@ Entry Registry::Insert(Session& session, const RegisterCall& call) {
   }
   // Feeds skip the re-registrations that the directory waits for, because they begin again after them.
   Tell(entry, /*skips_feeds=*/call.claim != 0 && claiming_until_.contains(call.member));
-  if (call.claim == 0) record->second.replaced_away = away_.RemoveReplacedBy(entry);
   return entry;
 }
 
@@ -301,8 +280,7 @@ template <typename Change>
 void Registry::ChangeViews(const Name& name, Change change, bool skips_feeds) {
   internal::ForEachAbove(watches_by_key_, name, [&](const auto& watches) {
     for (Watch* watch : watches) {
-      if (skips_feeds && Watch::KeepsNoEntries(watch->use_)) continue;
-      if (watch->use_ == WatchUse::kCopy && !internal::MayBeAway(name)) continue;
+      if (skips_feeds && watch->use_ == WatchUse::kFeed) continue;
       change(watch->view_);
       if (watch->ready()) watch->notify_();
     }
@@ -312,10 +290,6 @@ void Registry::ChangeViews(const Name& name, Change change, bool skips_feeds) {
 void Registry::Tell(const Entry& entry, bool skips_feeds) {
   ChangeViews(
       entry.name, [&](WatchView& view) { view.Put(entry); }, skips_feeds);
-}
-
-void Registry::TellRemoved(const Name& name, uint64_t epoch) {
-  ChangeViews(name, [&](WatchView& view) { view.Remove(name, epoch); });
 }
 
 absl::Status Registry::Update(const UpdateCall& call, TimePoint now) {
@@ -335,48 +309,23 @@ absl::Status Registry::Update(const UpdateCall& call, TimePoint now) {
 
 absl::Status Registry::Deregister(const DeregisterCall& call, TimePoint now) {
   Expire(now);
-  if (call.returns == Return::kNever) {
-    // The earlier registry may have had it last, and its holder has not claimed it.
-    const auto found = inherited_.find({call.name, call.epoch});
-    if (found != inherited_.end() && found->second.member == call.member) inherited_.erase(found);
-    away_.Remove(call.name, call.epoch, &call.member);
-  }
   Session* const session = FindSession(call.member, call.incarnation);
   if (session == nullptr) return absl::OkStatus();  // it went with its session
   const Record* const record = FindOwn(*session, call.name, call.epoch, call.request);
   if (record == nullptr) return absl::OkStatus();
   ++stats_.deregistered;
-  Remove(*session, call.name, record->entry.epoch, call.returns, now);
+  Remove(*session, call.name, record->entry.epoch);
   return absl::OkStatus();
 }
 
-void Registry::Remove(Session& session, const Name& name, uint64_t epoch, Return returns,
-                      TimePoint now) {
+void Registry::Remove(Session& session, const Name& name, uint64_t epoch) {
   session.holds.erase(epoch);
   const auto holders = names_.find(name.text());
-  if (holders == names_.end() || !holders->second.contains(epoch)) return;
-  Record record = std::move(holders->second.extract(epoch).mapped());
+  if (holders == names_.end() || holders->second.erase(epoch) == 0) return;
   if (holders->second.empty()) names_.erase(holders);
   --stats_.entries;
   if (name.realm() == kSystemRealm && session.system_names-- <= kFreeSystemNames) --free_entries_;
-  const bool expected =
-      record.entry.presence == Entry::Presence::kHeld &&
-      (returns == Return::kExpected || (returns == Return::kAsBefore && record.replaced_away));
-  if (!expected || !KeepAsAway(std::move(record.entry), now)) TellRemoved(name, epoch);
-}
-
-bool Registry::KeepAsAway(Entry entry, TimePoint now) {
-  const auto has_later = [&](const auto& names) {
-    const auto holders = names.find(entry.name.text());
-    return holders != names.end() && holders->second.rbegin()->first > entry.epoch;
-  };
-  const bool alone = internal::ReplacesEarlierHolders(entry.holding, entry.attributes);
-  if (!internal::MayBeAway(entry.name) ||
-      (alone && (has_later(names_) || has_later(away_.names()))))
-    return false;
-  if (alone) away_.RemoveReplacedBy(entry);
-  Tell(away_.Add(std::move(entry), now));
-  return true;
+  ChangeViews(name, [&](WatchView& view) { view.Remove(name, epoch); });
 }
 
 uint64_t Registry::Flush(TimePoint now) {
@@ -384,7 +333,7 @@ uint64_t Registry::Flush(TimePoint now) {
   const uint64_t count = stats_.entries;
   for (auto& [member, session] : sessions_) {
     if (session.holds.empty()) continue;
-    RemoveAll(session, now);
+    RemoveAll(session);
     session.flushed = true;
     ++flushed_sessions_;
   }
@@ -397,38 +346,22 @@ uint64_t Registry::Flush(TimePoint now) {
 
 std::vector<Entry> Registry::Resolve(const Selector& selector, TimePoint now) {
   Expire(now);
-  return List(selector);
-}
-
-std::vector<Entry> Registry::List(const Selector& selector) const {
   std::vector<Entry> entries;
-  const auto add_from = [&](const auto& names, auto entry_of) {
-    const auto add = [&](const auto& holders) {
-      for (const Entry& entry : holders | std::views::values | std::views::transform(entry_of)) {
-        if (selector.Matches(entry)) entries.push_back(entry);
-      }
-    };
-    if (selector.under().has_value()) internal::ForEachUnder(names, *selector.under(), add);
-    for (const Name& name : selector.names()) {
-      if (const auto found = names.find(name.text()); found != names.end()) add(found->second);
+  const auto add = [&](const Records& holders) {
+    for (const auto& [epoch, record] : holders) {
+      if (selector.Matches(record.entry)) entries.push_back(record.entry);
     }
   };
-  add_from(names_, &Record::entry);
-  const auto held = std::ssize(entries);
-  if (selector.with_away()) add_from(away_.names(), std::identity());
-  std::ranges::inplace_merge(entries, entries.begin() + held, {},
-                             [](const Entry& entry) { return std::tie(entry.name, entry.epoch); });
+  if (selector.under().has_value()) internal::ForEachUnder(names_, *selector.under(), add);
+  for (const Name& name : selector.names()) {
+    if (const auto found = names_.find(name.text()); found != names_.end()) add(found->second);
+  }
   return entries;
-}
-
-size_t Registry::CountWatches() const {
-  const auto copies = watches_by_use_.find(WatchUse::kCopy);
-  return watches_.size() - (copies != watches_by_use_.end() ? copies->second : 0);
 }
 
 absl::StatusOr<std::unique_ptr<Registry::Watch>> Registry::StartWatch(
     const Selector& selector, absl::AnyInvocable<void()> ready, TimePoint now, WatchUse use) {
-  const size_t counted = use == WatchUse::kCache ? CountWatches() : watches_by_use_[use];
+  const size_t counted = use == WatchUse::kCache ? watches_.size() : watches_by_use_[use];
   if (counted >= options_.limits.max_watches) {
     ++stats_.watch_limit;
     return absl::ResourceExhaustedError(
@@ -437,20 +370,10 @@ absl::StatusOr<std::unique_ptr<Registry::Watch>> Registry::StartWatch(
   std::unique_ptr<Watch> watch(
       new Watch(this, selector, options_.limits.max_watch_events, std::move(ready), use));
   ++watches_by_use_[use];
-  watch->view_.Reset(Resolve(Watch::KeepsNoEntries(use) ? Selector() : selector, now));
+  watch->view_.Reset(Resolve(use == WatchUse::kFeed ? Selector() : selector, now));
   watches_.insert(watch.get());
   for (const std::string& key : IndexKeys(selector)) watches_by_key_[key].insert(watch.get());
   return watch;
-}
-
-WatchEvent Registry::Watch::Take(TimePoint now) {
-  const bool complete = registry_->IsComplete(now);
-  WatchEvent event = view_.Take();
-  if (!event.whole()) return event;
-  event.complete = complete;
-  // List the table only now, so that it needs no second copy here for each voter.
-  if (use_ == WatchUse::kCopy) event.entries = registry_->List(view_.selector());
-  return event;
 }
 
 Registry::Watch::~Watch() {
@@ -472,7 +395,7 @@ RegistryObstacles Registry::Obstacles(TimePoint now) const {
   size_t watches = 0;
   for (const auto& [use, count] : watches_by_use_) {
     // A cache that gets no watch uses lookups, so no call fails.
-    if (use != WatchUse::kCache && use != WatchUse::kCopy) watches = std::max(watches, count);
+    if (use != WatchUse::kCache) watches = std::max(watches, count);
   }
   check("max_names", stats_.entries - free_entries_, options_.limits.max_entries);
   check("max_sessions", sessions_.size(), options_.limits.max_sessions);
@@ -489,7 +412,7 @@ RegistryObstacles Registry::Obstacles(TimePoint now) const {
 RegistryStats Registry::Stats() const {
   RegistryStats stats = stats_;
   stats.sessions = sessions_.size();
-  stats.watches = CountWatches();
+  stats.watches = watches_.size();
   for (const Watch* watch : watches_) stats.coalesced += watch->view_.coalesced();
   return stats;
 }

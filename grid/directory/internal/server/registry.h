@@ -12,9 +12,6 @@
 // period ends early once all expected members have claimed their entries. A member that renews its
 // session in that period has a lease from then for its claims. Once over, it never begins again.
 //
-// An entry that goes with its session stays as an away entry (away.h). So does each entry of the
-// earlier registry that is neither claimed nor released within the grace period.
-//
 // Flush removes all entries, and ends the sessions that held any; their members learn of it at
 // their next renewal. No name is given out until all these members are back as a new incarnation,
 // or their leases have expired.
@@ -46,7 +43,6 @@
 #include "grid/directory/directory_metrics.h"
 #include "grid/directory/entry.h"
 #include "grid/directory/internal/directory_backend.h"
-#include "grid/directory/internal/server/away_entries.h"
 #include "grid/directory/selector.h"
 #include "grid/directory/watch_view.h"
 
@@ -90,9 +86,6 @@ class Registry {
   Registry(const Registry&) = delete;
   Registry& operator=(const Registry&) = delete;
 
-  // Takes the entries of the earlier registry, as this member has last seen them.
-  void Inherit(std::vector<Entry> entries);
-
   // Opens the session or renews it. kFailedPrecondition: another process of the member has one.
   // kUnavailable: the session of an earlier process must expire first. kResourceExhausted:
   // max_sessions. kAborted: the session was flushed.
@@ -124,13 +117,13 @@ class Registry {
 
   // Ends the sessions whose lease has run out. The functions above do so first.
   void Expire(TimePoint now);
-  // When the next lease or away entry runs out; nothing when there is no session.
+  // When the next lease runs out; nothing when there is no session.
   std::optional<TimePoint> NextExpiry() const;
 
   bool InGrace(TimePoint now) const;
   // Whether it lists all names of the live members. After the grace period, that waits for the
   // members that were LeaseCall::returning in it, for a lease at the most.
-  bool IsComplete(TimePoint now);
+  bool IsComplete(TimePoint now) const;
   // Lets the grace period run to its end, unless all expected members are already done.
   void AwaitUnknownMembers() { awaits_unknown_ |= !awaited_.empty(); }
   // The members that may hold names, without clients; nullopt while some of them may be unknown.
@@ -146,7 +139,6 @@ class Registry {
   struct Record {
     Entry entry;
     uint64_t request = 0;
-    bool replaced_away = false;
   };
   struct Session {
     uint64_t incarnation = 0;
@@ -175,15 +167,9 @@ class Registry {
   // Calls `change` with the view of every watch that may match `name`.
   template <typename Change>
   void ChangeViews(const Name& name, Change change, bool skips_feeds = false);
-  void TellRemoved(const Name& name, uint64_t epoch);
-  void Remove(Session& session, const Name& name, uint64_t epoch, internal::Return returns,
-              TimePoint now);
-  // Keeps an entry without a holder as away. False: a later holder has replaced it, or it may not be away.
-  bool KeepAsAway(Entry entry, TimePoint now);
-  void RemoveAll(Session& session, TimePoint now);
-  void EndSession(Sessions::iterator found, TimePoint now);
-  std::vector<Entry> List(const Selector& selector) const;
-  size_t CountWatches() const;
+  void Remove(Session& session, const Name& name, uint64_t epoch);
+  void RemoveAll(Session& session);
+  void EndSession(Sessions::iterator found);
   absl::Status WhyNotNow(TimePoint now) const;
   TimePoint LatestGraceEnd() const;
 
@@ -191,9 +177,6 @@ class Registry {
   std::map<std::string, Records> names_;  // by name, as text
   Sessions sessions_;                     // by member
   std::set<std::pair<TimePoint, std::string>> expiries_;
-  internal::AwayEntries away_{options_.limits.max_entries,
-                              std::bind_front(&Registry::TellRemoved, this)};
-  std::map<std::pair<Name, uint64_t>, Entry> inherited_;  // until the end of the grace period
   std::set<Watch*> watches_;
   std::map<WatchUse, size_t> watches_by_use_;
   // Each watch under its path, or under each of its names.
@@ -219,19 +202,16 @@ class Registry::Watch : public internal::CreationNumber {
   Watch& operator=(const Watch&) = delete;
 
   bool ready() const { return view_.ready(); }
-  WatchEvent Take(TimePoint now);
+  WatchEvent Take() { return view_.Take(); }
 
  private:
   friend class Registry;
   Watch(Registry* registry, const Selector& selector, size_t max_events,
         absl::AnyInvocable<void()> ready, WatchUse use)
       : registry_(registry),
-        view_(selector, max_events, KeepsNoEntries(use)),
+        view_(selector, max_events, use == WatchUse::kFeed),
         notify_(std::move(ready)),
         use_(use) {}
-  static bool KeepsNoEntries(WatchUse use) {
-    return use == WatchUse::kFeed || use == WatchUse::kCopy;
-  }
 
   Registry* const registry_;
   WatchView view_;

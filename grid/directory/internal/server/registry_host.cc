@@ -33,12 +33,11 @@ RegistryHost::RegistryHost(std::shared_ptr<Clock> clock, RegistryOptions options
 
 // --- The table ---
 
-void RegistryHost::Open(RegistryOptions options, TimePoint until, std::vector<Entry> inherited) {
+void RegistryHost::Open(RegistryOptions options, TimePoint until) {
   std::lock_guard lock(mutex_);
   Drop();
   registry_ = std::make_unique<Registry>(std::move(options));
   registry_->ReserveEpochs(0);
-  registry_->Inherit(std::move(inherited));
   until_ = until;
 }
 
@@ -192,8 +191,7 @@ absl::StatusOr<std::unique_ptr<RegistryHost::Watch>> RegistryHost::StartWatch(
   if (!watch.ok()) return watch.status();
   std::unique_ptr<Watch> started(new Watch(shared_from_this(), shared, *std::move(watch)));
   watches_.insert(started.get());
-  const bool caches =
-      use != WatchUse::kReader && use != WatchUse::kLookup && use != WatchUse::kCopy;
+  const bool caches = use != WatchUse::kReader && use != WatchUse::kLookup;
   if (!caches || node.empty() || !selector.under().has_value()) return started;
   const auto send = [to = started.get()](uint64_t mark, bool urgent) {
     to->mark_ = std::max(to->mark_, mark);
@@ -216,7 +214,9 @@ absl::StatusOr<std::optional<WatchEvent>> RegistryHost::Watch::Take() {
   std::lock_guard lock(host_->mutex_);
   if (watch_ == nullptr || !host_->Keeps()) return host_->Refusal();
   if (!watch_->ready()) return std::nullopt;
-  return watch_->Take(host_->clock_->Now());
+  WatchEvent event = watch_->Take();
+  if (event.whole()) event.complete = host_->registry_->IsComplete(host_->clock_->Now());
+  return event;
 }
 
 uint64_t RegistryHost::Watch::TakeMark() {

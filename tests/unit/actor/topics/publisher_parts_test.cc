@@ -158,13 +158,11 @@ TEST(HasUnsubscribed, FollowsFromTheRejectionAndTheKindOfSubscriber) {
     Attributes attributes = {};
     bool here = false;
     const char* successor = nullptr;  // its member
-    bool away = false, has_group = false;
     bool unsubscribed;
   };
   const std::vector<Row> rows = {
       {.why = gone, .unsubscribed = true},
       {.why = WithFate(gone, TargetFate::kRegisteredAgain), .unsubscribed = false},
-      {.why = gone, .away = true, .unsubscribed = false},
       {.why = vanished, .unsubscribed = false},
       {.why = closed, .unsubscribed = false},
       {.why = WithFate(closed, TargetFate::kEnded), .unsubscribed = true},
@@ -177,8 +175,6 @@ TEST(HasUnsubscribed, FollowsFromTheRejectionAndTheKindOfSubscriber) {
       {.why = vanished, .attributes = once, .unsubscribed = false},
       {.why = vanished, .attributes = once, .here = true, .unsubscribed = true},
       {.why = vanished, .attributes = drains, .unsubscribed = true},
-      {.why = vanished, .attributes = drains, .has_group = true, .unsubscribed = false},
-      {.why = gone, .attributes = once, .has_group = true, .unsubscribed = true},
       {.why = cut, .attributes = once, .unsubscribed = false},
   };
   for (const Row& row : rows) {
@@ -187,16 +183,11 @@ TEST(HasUnsubscribed, FollowsFromTheRejectionAndTheKindOfSubscriber) {
                 .epoch = 1,
                 .member = row.here ? "self" : "other",
                 .attributes = row.attributes};
-    TopicSubscriber subscriber{std::make_shared<Candidate>(entry, "self"), nullptr,
-                               SubscriberQueue(1)};
-    subscriber.has_group = row.has_group;
-    const Departure departure{.presence =
-                                  row.away ? Entry::Presence::kAway : Entry::Presence::kHeld};
+    const Candidate target(entry, "self");
     entry.epoch = entry.incarnation = 2;
     entry.member = row.successor != nullptr ? row.successor : "";
     const Candidate successor(entry, "self");
-    EXPECT_EQ(subscriber.HasUnsubscribed(row.why, row.successor != nullptr ? &successor : nullptr,
-                                         departure),
+    EXPECT_EQ(HasUnsubscribed(target, row.why, row.successor != nullptr ? &successor : nullptr),
               row.unsubscribed)
         << "row " << &row - rows.data();
   }
