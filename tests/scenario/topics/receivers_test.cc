@@ -120,6 +120,30 @@ class ReceiversTest : public ::testing::Test {
   Fleet fleet_{{.network = Fleet::WithRoundTrip(milliseconds(20))}};
 };
 
+TEST_F(ReceiversTest, SendToAllDoesNotSkipAnActorThatAPublisherHasFoundMissing) {
+  testing::Simulation& simulation = fleet_.simulation;
+  Start("room/user/1", Counts());
+  const ActorHandle moves = Start("room/user/2", Counts());
+  const Publisher publisher(client().To(Room(), Routing::All()));
+  for (int i = 0; i < 3; ++i) Publish(publisher);
+  const int leader = simulation.Leaders().at(0);
+  simulation.cluster().Stall(kClient, leader);
+  moves.Stop(StopMode::kAfterQueue, [](const absl::Status&) {});
+  simulation.RunFor(milliseconds(20));
+  Start("room/user/2", Counts(), kOtherHost);
+  std::optional<absl::Status> sent;
+  client().To(Room(), Routing::All()).Send(kLine, "all", [&](const absl::Status& status) {
+    sent = status;
+  });
+  simulation.RunFor(milliseconds(100));
+  fleet_.PublishBy(publisher, "room");
+  simulation.RunFor(seconds(10));
+  simulation.cluster().Heal(kClient, leader);
+  simulation.RunFor(seconds(10));
+  EXPECT_EQ(sent, absl::OkStatus());
+  EXPECT_EQ(handled_, 10);
+}
+
 TEST_F(ReceiversTest, FailingHandlerDelaysNoOtherSubscriber) {
   int failed = 0;
   Start("room/broken/1", Hears(kLine, [&](const std::string&) {

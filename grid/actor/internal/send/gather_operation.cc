@@ -15,7 +15,6 @@ namespace grid::internal {
 // --- The targets ---
 
 void GatherOperation::Begin() {
-  core_->outbox().InvalidateIfMissing();
   core_->IsListed() ? OnListed(absl::OkStatus()) : WaitForList();
 }
 
@@ -27,6 +26,8 @@ void GatherOperation::WaitForList() {
 void GatherOperation::OnListed(const absl::Status& listed) {
   if (!listed.ok()) return Fail(listed);
   core_->SetListed();
+  // Check this only once, because with constant changes some target is always missing.
+  if (!std::exchange(checked_missing_, true)) core_->outbox().InvalidateIfMissing();
   std::optional<std::vector<CandidatePtr>> selected = core_->Select();
   if (!selected.has_value()) return WaitForList();
   RecipientsContext& context = core_->context();

@@ -97,6 +97,7 @@ class GatherOperation final : public MessageOperation {
   std::deque<std::pair<Group, std::vector<size_t>>> queue_ ABSL_GUARDED_BY(mutex_);
   std::map<RetryKey, Retry> retries_ ABSL_GUARDED_BY(mutex_);
   size_t messages_ ABSL_GUARDED_BY(mutex_) = 0;  // under way
+  bool checked_missing_ = false;  // only OnListed uses it, and never on two threads at once
   bool pumping_ ABSL_GUARDED_BY(mutex_) = false;
   size_t open_ ABSL_GUARDED_BY(mutex_) = 0;  // slots that are not over
   size_t succeeded_ ABSL_GUARDED_BY(mutex_) = 0;
