@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <array>
+#include <string>
 
 namespace grid::internal {
 namespace {
@@ -36,6 +38,21 @@ TEST(ReceiveBuffer, ReadsThatFillIt_MakeItBusy_AndNoMore) {
     buffer.Consume(size);
   }
   EXPECT_EQ(buffer.capacity(), ReceiveBuffer::kBusyBytes);
+}
+
+TEST(ReceiveBuffer, IsAlignedAtEverySize_AndKeepsItsContents) {
+  std::array<ReceiveBuffer, 8> buffers;  // some get a block that is not aligned
+  std::string expected;
+  for (char next = 'a'; expected.size() < (size_t{1} << 20); ++next) {
+    for (ReceiveBuffer& buffer : buffers) {
+      const MutableBytes room = buffer.Room();
+      ASSERT_EQ(reinterpret_cast<uintptr_t>(room.data()) % ReceiveBuffer::kAlignment, 0u);
+      ASSERT_TRUE(AsText(buffer.contents()) == expected);
+      std::ranges::fill(room, next);
+      buffer.Commit(room.size());
+    }
+    expected.resize(buffers[0].contents().size(), next);
+  }
 }
 
 TEST(ReceiveBuffer, WhatIsNotConsumed_StaysAndIsMovedTogether) {
