@@ -74,14 +74,16 @@ consteval std::string MistakeInMethod(std::meta::info function) {
   for (const auto parameter : SentParametersOf(function)) {
     if (!has_identifier(parameter))
       return "a parameter" + of + " needs a name, by which it is sent";
+    const std::string name = "the parameter '" + std::string(identifier_of(parameter)) + "'" + of;
     const auto type = type_of(parameter);
     const bool is_output = is_lvalue_reference_type(type) && !is_const_type(remove_reference(type));
     const std::string why =
         is_output ? "is a reference to non-const, which the caller would not get back: "
                     "return the value instead"
                   : WhyNotSendable(Applied(^^Received, type));
-    if (!why.empty())
-      return "the parameter '" + std::string(identifier_of(parameter)) + "'" + of + " " + why;
+    if (!why.empty()) return name + " " + why;
+    if (!is_default_constructible_type(Applied(^^Received, type)))
+      return name + " can't be received: give its type a default constructor";
   }
   const auto response = Applied(^^ResponseOf, return_type_of(function));
   if (is_void_type(response)) return "the result" + of + " is void: return absl::Status";

@@ -34,10 +34,12 @@ inline constexpr bool kWhollySendable<T, std::tuple<Part...>> =
     (kWhollySendable<std::remove_const_t<Part>> && ...);
 
 // Types that would refer to the bytes that they were read from.
-template <typename T>
+template <typename T, typename Parts = typename PartsOf<T>::type>
 inline constexpr bool kIsView = kBorrows<T>;
 template <typename T, size_t kSize>
-inline constexpr bool kIsView<std::span<T, kSize>> = true;
+inline constexpr bool kIsView<std::span<T, kSize>, void> = true;
+template <typename T, typename... Part>
+inline constexpr bool kIsView<T, std::tuple<Part...>> = (kIsView<std::remove_const_t<Part>> || ...);
 
 // Evaluates a concept or a variable template for `type`.
 consteval bool Satisfies(std::meta::info type, std::meta::info trait) {

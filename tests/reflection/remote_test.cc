@@ -183,6 +183,9 @@ struct Unnamed { virtual int Trim(int) = 0; };
 struct Overloaded : Health { using Health::Ping; virtual absl::Status Ping(int times) = 0; };
 struct Fills { virtual int Fill(std::string& out) = 0; };
 struct Points { virtual int Read(std::span<char> into) = 0; };
+struct Borrows { virtual int Find(std::optional<std::string_view> prefix) = 0; };
+struct Id { explicit Id(int); int value; MSGPACK_DEFINE(value); };
+struct Constructs { virtual int Get(Id id) = 0; };
 struct ReturnsVoid { virtual asio::awaitable<void> Sync() = 0; };
 struct ReturnsReference { virtual const std::string& Name() = 0; };
 struct Operator { virtual int operator()(int level) = 0; };
@@ -197,6 +200,8 @@ TEST(Method, MistakesNameTheirFunction) {
   expect(std::define_static_string(MistakeInInterface(^^Overloaded)), "'Ping'.* overloaded");
   expect(std::define_static_string(MistakeInInterface(^^Fills)), "'out' of 'Fill'.* non-const");
   expect(std::define_static_string(MistakeInInterface(^^Points)), "'into' of 'Read'");
+  expect(std::define_static_string(MistakeInInterface(^^Borrows)), "'prefix' of 'Find'.* own");
+  expect(std::define_static_string(MistakeInInterface(^^Constructs)), "'id' of 'Get'.* default");
   expect(std::define_static_string(MistakeInInterface(^^ReturnsVoid)), "'Sync'.* void");
   expect(std::define_static_string(MistakeInInterface(^^ReturnsReference)), "'Name'.* reference");
   expect(std::define_static_string(MistakeInInterface(^^Operator)), "operator.* plain name");
