@@ -121,10 +121,11 @@ consteval std::vector<std::meta::info> MethodsOf(std::meta::info interface) {
   return methods;
 }
 
+// ReflectedMethod reports the mistakes within a method.
 consteval std::string MistakeInInterface(std::meta::info interface) {
   std::vector<std::string_view> names;
   for (const auto method : MethodsOf(interface)) {
-    if (const std::string mistake = MistakeInMethod(method); !mistake.empty()) return mistake;
+    if (!has_identifier(method)) return MistakeInMethod(method);
     const std::string_view name = identifier_of(method);
     if (std::ranges::contains(names, name))
       return "'" + std::string(name) + "' in " + Quoted(interface) +
@@ -208,8 +209,10 @@ absl::Status Serve(Registrar& registrar, std::type_identity_t<std::shared_ptr<In
   template for (constexpr std::meta::info method : internal::MethodsIn<Interface>::kAll) {
     using Of = internal::ReflectedMethod<method>;
     const typename Of::Handler handler(Of::kId);
-    if (status.ok())
-      status = handler.Register(registrar, internal::Invoker<method, Interface>{service}, options);
+    if constexpr (Of::kMistake.empty()) {
+      const internal::Invoker<method, Interface> invoker{service};
+      if (status.ok()) status = handler.Register(registrar, invoker, options);
+    }
   }
   return status;
 }

@@ -109,9 +109,10 @@ void Forms(benchmark::internal::Benchmark* benchmark) {
   benchmark->ArgNames({"bytes", "reflected"})->ArgsProduct({{0, 16, 1 << 20}, {0, 1}});
 }
 BENCHMARK(Calls)->Apply(Forms);
-// The difference between these two leaves out the start and the end.
+// The difference between two of these leaves out the start and the end, whose cost varies a little.
 BENCHMARK(Calls)->Name("Counted")->Apply(Forms)->Iterations(20);
 BENCHMARK(Calls)->Name("Counted")->Apply(Forms)->Iterations(220);
+BENCHMARK(Calls)->Name("Counted")->Apply(Forms)->Iterations(5020);
 
 }  // namespace
 }  // namespace grid::bench

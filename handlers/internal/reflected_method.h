@@ -161,9 +161,9 @@ template <typename Request, typename... Argument>
 struct ValueWriter<SentArguments<Request, Argument...>> {
   static uint8_t* Write(BufferSink& sink, uint8_t* p,
                         const SentArguments<Request, Argument...>& sent) {
-    p = sink.Header(p, /*map=*/true, sizeof...(Argument));
-    template for (constexpr size_t i :
-                  std::define_static_array(std::views::iota(0uz, sizeof...(Argument)))) {
+    constexpr size_t kCount = ReflectedFields<Request>::kFields.size();  // 0 after a mistake
+    p = sink.Header(p, /*map=*/true, kCount);
+    template for (constexpr size_t i : std::define_static_array(std::views::iota(0uz, kCount))) {
       FieldWriter<true> name{sink, p};
       name.pack(kNameOf<ReflectedFields<Request>::kFields[i]>);
       p = WriteArgument(sink, name.p, *std::get<i>(sent.arguments));

@@ -191,19 +191,23 @@ struct ReturnsReference { virtual const std::string& Name() = 0; };
 struct Operator { virtual int operator()(int level) = 0; };
 // clang-format on
 
+consteval std::string MistakeInOnlyMethod(std::meta::info interface) {
+  return internal::MistakeInMethod(internal::MethodsOf(interface)[0]);
+}
+
 TEST(Method, MistakesNameTheirFunction) {
   const auto expect = [](const char* mistake, const char* text) {
     EXPECT_THAT(mistake, ::testing::ContainsRegex(text));
   };
   using internal::MistakeInInterface;
-  expect(std::define_static_string(MistakeInInterface(^^Unnamed)), "'Trim'.* needs a name");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^Unnamed)), "'Trim'.* needs a name");
   expect(std::define_static_string(MistakeInInterface(^^Overloaded)), "'Ping'.* overloaded");
-  expect(std::define_static_string(MistakeInInterface(^^Fills)), "'out' of 'Fill'.* non-const");
-  expect(std::define_static_string(MistakeInInterface(^^Points)), "'into' of 'Read'");
-  expect(std::define_static_string(MistakeInInterface(^^Borrows)), "'prefix' of 'Find'.* own");
-  expect(std::define_static_string(MistakeInInterface(^^Constructs)), "'id' of 'Get'.* default");
-  expect(std::define_static_string(MistakeInInterface(^^ReturnsVoid)), "'Sync'.* void");
-  expect(std::define_static_string(MistakeInInterface(^^ReturnsReference)), "'Name'.* reference");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^Fills)), "'out' of 'Fill'.* non-const");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^Points)), "'into' of 'Read'");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^Borrows)), "'prefix' of 'Find'.* own");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^Constructs)), "'id' of 'Get'.* default");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^ReturnsVoid)), "'Sync'.* void");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^ReturnsReference)), "'Name'.* reference");
   expect(std::define_static_string(MistakeInInterface(^^Operator)), "operator.* plain name");
   expect(std::define_static_string(MistakeInInterface(^^MemoryDisk)),
          "MemoryDisk.* no public pure");

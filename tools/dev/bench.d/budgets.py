@@ -66,7 +66,7 @@ def allocations(settings: running.Settings) -> Iterator[Count]:
 def remote_instructions(size: int, reflected: bool, settings: running.Settings) -> int:
     name = f"Counted/bytes:{size}/reflected:{int(reflected)}"
     few, many = (counting.instructions_of(loads.micro("", "remote_bench", f"{name}/iterations:{count}"), settings)[0]
-                 for count in (20, 220))
+                 for count in (20, 5020 if size == 16 else 220))
     return many - few
 
 
