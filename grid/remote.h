@@ -34,6 +34,23 @@
 #include "handlers/internal/reflected_method.h"
 #include "handlers/single_handler.h"
 
+namespace grid::internal {
+// As use_awaitable, for only the status of a result. A coroutine around the call would cost more.
+struct AwaitStatus {};
+}  // namespace grid::internal
+
+template <typename Result>
+struct boost::asio::async_result<grid::internal::AwaitStatus, void(Result)> {
+  static auto initiate(auto start, grid::internal::AwaitStatus, auto&&... arguments) {
+    const auto wrap = [start](auto handler, auto&&... given) {
+      const auto call = [](auto&& to, Result result) { std::move(to)(std::move(result).status()); };
+      start(grid::internal::WrappedHandler{std::move(handler), call}, std::move(given)...);
+    };
+    return async_initiate<const use_awaitable_t<>&, void(absl::Status)>(wrap, use_awaitable,
+                                                                        std::move(arguments)...);
+  }
+};
+
 namespace grid {
 namespace internal {
 
@@ -50,11 +67,6 @@ class SharedRequester final : public Requester {
   std::shared_ptr<const Requester> to_;
 };
 
-template <typename Response>
-asio::awaitable<absl::Status> StatusOfCall(asio::awaitable<absl::StatusOr<Response>> call) {
-  co_return (co_await std::move(call)).status();
-}
-
 // One member of a Remote.
 template <std::meta::info kFunction, typename... Argument>
 class RemoteMethod {
@@ -64,13 +76,9 @@ class RemoteMethod {
 
   // As SingleHandler::Call with an awaitable. The arguments are encoded before it returns.
   auto operator()(const Argument&... arguments, RequestOptions options = {}) const {
-    auto call = Handler(Of::kId).Call(SharedRequester(to_), {{std::addressof(arguments)...}},
-                                      std::move(options));
-    if constexpr (kReturnsStatus) {
-      return StatusOfCall(std::move(call));
-    } else {
-      return call;
-    }
+    using Token = std::conditional_t<kReturnsStatus, AwaitStatus, asio::use_awaitable_t<>>;
+    return Handler(Of::kId).Call(SharedRequester(to_), {{std::addressof(arguments)...}},
+                                 std::move(options), Token());
   }
   // As SingleHandler::CallBlocking.
   auto Blocking(const Argument&... arguments, const RequestOptions& options = {}) const {

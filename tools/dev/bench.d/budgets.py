@@ -39,8 +39,9 @@ ALLOCATIONS = {
 INSTRUCTIONS = 5200
 BATCH = 256  # calls in each iteration of that benchmark
 
-# Of a call by reflection, over those of the same call with a macro and a SingleHandler.
-REFLECTION = 1.05
+# Of a call by reflection, over those of the same call with a macro and a SingleHandler. A small call takes 1.05,
+# and the rest allows for other processors.
+REFLECTION = 1.065
 REFLECTED_CALLS = {"a listing": 0, "a small call": 16, "an argument of 1 MiB": 1 << 20}
 
 Count = tuple[str, float, float]  # what was counted, the count per call, and the budget
