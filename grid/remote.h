@@ -35,7 +35,7 @@
 #include "handlers/single_handler.h"
 
 namespace grid::internal {
-// As use_awaitable, for only the status of a result. A coroutine around the call would cost more.
+// A completion token that awaits only the status of a result, without the cost of a second coroutine.
 struct AwaitStatus {};
 }  // namespace grid::internal
 

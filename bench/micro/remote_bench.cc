@@ -15,6 +15,7 @@
 namespace grid::bench {
 namespace {
 
+// ListedObject without its macro.
 struct PlainObject {
   std::string bucket, name, version, etag, storage_class;
   uint64_t size = 0;

@@ -26,7 +26,8 @@ void GatherOperation::WaitForList() {
 void GatherOperation::OnListed(const absl::Status& listed) {
   if (!listed.ok()) return Fail(listed);
   core_->SetListed();
-  // Check this only once, because with constant changes some target is always missing.
+  // Ask the directory again if a publisher has found a target missing, or this would skip it. Do so only
+  // once, because with constant changes some target is always missing.
   if (!std::exchange(checked_missing_, true)) core_->outbox().InvalidateIfMissing();
   std::optional<std::vector<CandidatePtr>> selected = core_->Select();
   if (!selected.has_value()) return WaitForList();
