@@ -125,10 +125,11 @@ class Transport {
   virtual bool CanGather() const { return false; }
   // Copies what a pending write still needs of its tails. True: their memory may now be freed.
   virtual bool CopyUnwrittenTails() { return false; }
-  // As Write, but on any thread, while the caller keeps the I/O thread from calling Write and from
+  // As WriteGathered, but on any thread, while the caller keeps the I/O thread from writing and from
   // destroying the transport. `unlock` ends that, and is called before the system call, unless the
-  // transport is closing. May be called only if CanWriteDirectly.
-  virtual bool WriteDirectly(MutableBytes /*message*/, absl::FunctionRef<void()> /*unlock*/) {
+  // transport is closing. May be called only if CanWriteDirectly; unless CanGather, with one head alone.
+  virtual bool WriteDirectly(std::span<const MessageParts> /*messages*/,
+                             absl::FunctionRef<void()> /*unlock*/) {
     return false;
   }
   virtual bool CanWriteDirectly() const { return false; }

@@ -180,14 +180,13 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     return !writer_.has_message();
   }
 
-  bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) {
+  bool WriteDirectly(std::span<const MessageParts> messages, absl::FunctionRef<void()> unlock) {
     const std::lock_guard lock(write_mutex_);
     if (phase_ != Phase::kOpen) return false;
+    writer_.masks() ? writer_.SetMessage(messages.front().head) : writer_.SetMessage(messages);
     unlock();
-    writer_.SetMessage(message);
     if (write_pending_) return false;
-    error_code ec;
-    if (!writer_.empty()) Advance(TryWrite(ec));
+    for (error_code ec; !ec && !writer_.empty();) Advance(TryWrite(ec));
     if (!writer_.has_message()) return true;
     // The I/O thread writes the rest, and meets any error again.
     write_pending_ = true;
@@ -579,8 +578,9 @@ bool WebSocketTransport::Write(MutableBytes message) { return core_->Write(messa
 bool WebSocketTransport::WriteGathered(std::span<const MessageParts> messages) {
   return core_->Write(messages);
 }
-bool WebSocketTransport::WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) {
-  return core_->WriteDirectly(message, unlock);
+bool WebSocketTransport::WriteDirectly(std::span<const MessageParts> messages,
+                                       absl::FunctionRef<void()> unlock) {
+  return core_->WriteDirectly(messages, unlock);
 }
 bool WebSocketTransport::CanGather() const { return !core_->writer().masks(); }
 bool WebSocketTransport::CopyUnwrittenTails() {

@@ -40,7 +40,8 @@ class WebSocketTransport final : public Transport {
   bool WriteGathered(std::span<const MessageParts> messages) override;
   bool CanGather() const override;
   bool CopyUnwrittenTails() override;
-  bool WriteDirectly(MutableBytes message, absl::FunctionRef<void()> unlock) override;
+  bool WriteDirectly(std::span<const MessageParts> messages,
+                     absl::FunctionRef<void()> unlock) override;
   bool CanWriteDirectly() const override { return true; }
   void StopMasking() override;
   void Close(CloseCode code, std::string_view reason) override;

@@ -10,7 +10,6 @@
 // runs that of a request after the write, and the handler's thread that of a response, without the lock.
 #include <utility>
 
-#include "grid/mux/link_rate.h"
 #include "grid/runtime/io/io_loop.h"
 #include "grid/runtime/link/link.h"
 #include "handlers/recycling_new.h"
@@ -18,21 +17,16 @@
 namespace grid {
 namespace {
 
-// Encoding takes a copy and a checksum, and the I/O thread may have to wait for those.
-constexpr size_t kLargestDirectPayload = size_t{32} << 10;
-
-// A larger attachment is not copied into a batch, and waits in a lane.
-bool FitsDirectWrite(PayloadRef payload) {
-  const size_t attached = payload.attached_bytes();
-  return attached == 0 ? payload.size() <= kLargestDirectPayload
-                       : payload.size() + attached < SplitSize::kLeast;
-}
+// Encoding takes a copy and a checksum, and the I/O thread may have to wait for those. A block of 128 KiB
+// fits with its header.
+constexpr size_t kLargestDirectPayload = size_t{132} << 10;
 
 }  // namespace
 
 std::unique_lock<LoopLock> Link::LockIfQuiet(PayloadRef payload) {
   // Tasks in the queue may be earlier calls of this thread.
-  if (!writes_directly_ || !tasks_.empty() || !FitsDirectWrite(payload)) return {};
+  if (!writes_directly_ || !tasks_.empty()) return {};
+  if (payload.size() + payload.attached_bytes() > kLargestDirectPayload) return {};
   std::unique_lock lock(loop_.lock(), std::try_to_lock);
   if (!lock || down_ || writing_ || session_end_.has_value() || !session_.IsQuiet()) return {};
   return lock;
@@ -77,9 +71,11 @@ bool Link::TryAnswerDirectly(const InboundRequest& request, RunningRequest& runn
 
 void Link::WriteDirectly(std::unique_lock<LoopLock> lock) {
   bool finished = true, written = false;
-  if (session_.CanStartWrite() && !session_.OnlyBulkWaits()) {
+  if (session_.CanStartWrite() && (gathers_ || !session_.OnlyBulkWaits())) {
     writing_ = true;
-    written = transport_->WriteDirectly(session_.StartWrite(),
+    session_.StartWrite();
+    if (gathers_) session_.Gather();
+    written = transport_->WriteDirectly(session_.writing_parts(),
                                         [&]() ABSL_NO_THREAD_SAFETY_ANALYSIS { lock.unlock(); });
     finished = written && lock.try_lock() && !down_;
     if (finished) {

@@ -61,6 +61,23 @@ class DirectWritesThreads : public ::testing::Test {
     for (int i = 0; i < 10; ++i) ASSERT_TRUE(kText.CallBlocking(pair_->peer, "warm").ok());
   }
 
+  // Whether `call` writes its request while the client's I/O thread is blocked.
+  bool WritesWithoutTheIoThread(const std::function<void()>& call) {
+    std::atomic<bool> blocked{false};
+    std::promise<void> release;
+    IoLoop& loop = internal::CoreAccess::Of(*pair_->client)->context().loops->at(0);
+    loop.Post([&blocked, released = release.get_future()] {
+      blocked = true;
+      released.wait();
+    });
+    EXPECT_TRUE(WaitFor([&] { return blocked.load(); }));
+    const uint64_t writes = pair_->peer.Stats().writes;
+    call();
+    const bool written = pair_->peer.Stats().writes > writes;
+    release.set_value();
+    return written;
+  }
+
   std::vector<SingleReply> unanswered_;
   std::atomic<int> silent_calls_{0};
   std::optional<DefaultPair> pair_;
@@ -80,7 +97,7 @@ TEST_F(DirectWritesThreads, CallsOfOneThreadKeepTheirOrderAndTheirBytesInPartial
   std::mt19937 random(1);
   std::vector<std::future<absl::StatusOr<int>>> results;
   for (int i = 0; i < 3'000; ++i) {
-    const std::pair request(i, std::string(random() % 8 == 0 ? random() % 40'000 : 9, char(i)));
+    const std::pair request(i, std::string(random() % 8 == 0 ? random() % 140'000 : 9, char(i)));
     results.push_back(kNumbered.Call(pair_->peer, request, {}, asio::use_future));
     if (random() % 3 == 0) results.back().wait();
   }
@@ -94,7 +111,7 @@ TEST_F(DirectWritesThreads, BlockingCallersGetTheirOwnResponses) {
     callers.emplace_back([this, seed] {
       std::mt19937 random(seed);
       for (int i = 0; i < 2'000; ++i) {
-        const std::string text(random() % 16 == 0 ? random() % 40'000 : 9, char(random()));
+        const std::string text(random() % 16 == 0 ? random() % 140'000 : 9, char(random()));
         ASSERT_EQ(kText.CallBlocking(pair_->peer, text).value_or("failed"), text);
       }
     });
@@ -112,24 +129,34 @@ TEST_F(DirectWritesThreads, AfterALargeResponseARequestDoesNotWaitForTheIoThread
     pair_->peer.Request(kSilent, BytesView(), {}, [](const absl::StatusOr<Buffer>&) {});
   };
   call_silent();  // stays in flight
-  IoLoop& loop = internal::CoreAccess::Of(*pair_->client)->context().loops->at(0);
   const std::string large(CallerPace::kLargeResponseBytes, 'x');
   // Repeat it, because the loop keeps its lock after the event of a timer.
   EXPECT_TRUE(WaitFor([&] {
     EXPECT_EQ(kText.CallBlocking(pair_->peer, large).value_or("failed"), large);
-    std::atomic<bool> blocked{false};
-    std::promise<void> release;
-    loop.Post([&blocked, released = release.get_future()] {
-      blocked = true;
-      released.wait();
-    });
-    EXPECT_TRUE(WaitFor([&] { return blocked.load(); }));
-    const uint64_t writes = pair_->peer.Stats().writes;
-    call_silent();
-    const bool written = pair_->peer.Stats().writes > writes;
-    release.set_value();
-    return written;
+    return WritesWithoutTheIoThread(call_silent);
   }));
+}
+
+TEST_F(DirectWritesThreads, ALoneBlockDoesNotWaitForTheIoThread) {
+  Start();
+  constexpr SingleHandler<WithAttachment<std::string>, size_t> kPut{HandlerId{11}};
+  const auto put = [](const WithAttachment<std::string>& block) {
+    return block.value.size() + block.attachment.size();
+  };
+  ASSERT_TRUE(kPut.Register(*pair_->server, put).ok());
+  for (const size_t size : {16 << 10, 64 << 10, 128 << 10}) {
+    const std::string bytes(size, 'x');
+    for (const auto& block : {WithAttachment<std::string>{bytes},
+                              WithAttachment<std::string>{"", Buffer::CopyOf(bytes)}}) {
+      ASSERT_TRUE(WaitFor([&] {
+        std::future<absl::StatusOr<size_t>> result;
+        const bool written = WritesWithoutTheIoThread(
+            [&] { result = kPut.Call(pair_->peer, block, {}, asio::use_future); });
+        EXPECT_EQ(result.get().value_or(0), size);
+        return written;
+      })) << size;
+    }
+  }
 }
 
 TEST_F(DirectWritesThreads, DeadlineFiresThoughTheIoThreadSleepsUntilTheNextPing) {
@@ -193,7 +220,8 @@ TEST_F(DirectWritesThreads, ReleaseMayOverwriteTheBytesAndStartACall) {
   ASSERT_TRUE(kBlock.Register(*pair_->server, answer).ok());
   std::mt19937 random(1);
   for (int i = 1; i <= 200; ++i) {
-    const size_t size = i % 2 == 0 ? 16'376 + random() % 16 : 1 + random() % 16'384;
+    const size_t size =
+        i % 2 == 0 ? 16'376 + random() % 16 : 1 + random() % (i % 4 == 1 ? 16'384 : 140'000);
     const auto response = kBlock.CallBlocking(pair_->peer, lend(static_cast<int>(size)));
     ASSERT_EQ(response.value().attachment.text(), std::string(size, 'b'));
     ASSERT_TRUE(WaitFor([&] { return released == 2 * i; }));
@@ -232,7 +260,8 @@ TEST_F(DirectWritesThreads, EitherManagerMayStopOrDrainDuringTheCalls) {
     Start();
     std::atomic<int> calls{0};
     std::thread caller([&] {
-      while (kText.CallBlocking(pair_->peer, "again").ok()) ++calls;
+      const std::string text(round % 2 == 0 ? 5 : 100'000, 'x');
+      while (kText.CallBlocking(pair_->peer, text).ok()) ++calls;
     });
     while (calls < round) std::this_thread::yield();
     if (round % 3 == 0) pair_->client->Stop();
