@@ -19,7 +19,7 @@ from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Iterat
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Protocol
 
-ECHO_ID, DOWNLOAD_ID, UPLOAD_ID = 9, 17, 18  # see bench/e2e/grid_default.cc
+ECHO_ID, ECHO_BLOCK_ID, DOWNLOAD_ID, UPLOAD_ID = 9, 11, 17, 18  # see bench/e2e/grid_default.cc
 # See bench/peers/grpc_client.h.
 ECHO_METHOD, DOWNLOAD_METHOD, UPLOAD_METHOD = "/bench/Echo", "/bench/OneWay/", "/bench/Upload"
 MESSAGE_MODES = "actor", "publish"
@@ -39,7 +39,7 @@ class Library(Protocol):
 
 
 class Grid:
-    def __init__(self, address: str) -> None:
+    def __init__(self, address: str, certificate: str | None, attachment: str | None) -> None:
         import grid
         self.grid: Any = grid
         self.address = address
@@ -47,9 +47,13 @@ class Grid:
         self.download = self.grid.Handler[grid.Raw, grid.Raw](DOWNLOAD_ID)
         self.upload = self.grid.Handler[grid.Raw, grid.Raw](UPLOAD_ID, input=grid.Raw)
         self.message = self.grid.Handler[grid.Raw, int](name="take")
-        self.client = self.grid.Client(address)
+        self.client = self.grid.Client(f"https://{address}" if certificate else address, tls_ca=certificate)
+        self.block = attachment and getattr(self.grid, attachment)
 
     def blocking_echo(self) -> Callable[[bytes], bytes]:
+        if self.block:
+            echo = self.grid.Handler[self.block[int], self.block[int]](ECHO_BLOCK_ID)
+            return lambda data: self.client.call(echo, self.block(0, data)).data
         return functools.partial(self.client.call, self.echo)
 
     def awaited_echo(self) -> Callable[[bytes], Awaitable[bytes]]:
@@ -157,7 +161,8 @@ class Grpcio:
         server.stop(0)
 
 
-LIBRARIES: dict[str, Callable[[str], Library]] = {"grid": Grid, "grpcio": Grpcio}
+def items_per_clock_read(item: bytes) -> int:
+    return max(1, min(ITEMS_PER_CLOCK_READ, BYTES_PER_CLOCK_READ // len(item)))
 
 
 class Meter:
@@ -188,7 +193,7 @@ class Meter:
 
     def items(self, payload: bytes) -> Iterator[bytes]:
         """Repeats `payload` until the run ends."""
-        batch = [payload] * max(1, min(ITEMS_PER_CLOCK_READ, BYTES_PER_CLOCK_READ // len(payload)))
+        batch = [payload] * items_per_clock_read(payload)
         while self.count(len(batch), True):
             yield from batch
 
@@ -211,8 +216,9 @@ def run_blocking(library: Library, mode: str, payload: bytes, meter: Meter) -> N
         while meter.count(1, len(echo(payload)) == len(payload)):
             pass
         return
+    batch = items_per_clock_read(payload)
     for index, item in enumerate(library.blocking_download(payload)):
-        if index % ITEMS_PER_CLOCK_READ == 0 and not meter.count(ITEMS_PER_CLOCK_READ, len(item) == len(payload)):
+        if index % batch == 0 and not meter.count(batch, len(item) == len(payload)):
             return
 
 
@@ -227,10 +233,10 @@ async def run_awaited(library: Library, mode: str, inflight: int, payload: bytes
         echo = library.awaited_echo()
         await asyncio.gather(*(call_repeatedly(echo) for _ in range(inflight)))
         return
-    index = 0
+    index, batch = 0, items_per_clock_read(payload)
     async for item in library.awaited_download(payload):
         index += 1
-        if index % ITEMS_PER_CLOCK_READ == 0 and not meter.count(ITEMS_PER_CLOCK_READ, len(item) == len(payload)):
+        if index % batch == 0 and not meter.count(batch, len(item) == len(payload)):
             return
 
 
@@ -252,9 +258,11 @@ def parse_options() -> argparse.Namespace:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("role", choices=["run", "serve"])
     parser.add_argument("address")
-    parser.add_argument("--library", choices=LIBRARIES, default="grid")
+    parser.add_argument("--library", choices=["grid", "grpcio"], default="grid")
     parser.add_argument("--mode", choices=["echo", "typed", "oneway", "upload", *MESSAGE_MODES], default="echo")
     parser.add_argument("--caller", choices=["blocking", "coroutine"], default="blocking")
+    parser.add_argument("--attachment", choices=["Attached"], help="grid's class for the payload of a blocking echo")
+    parser.add_argument("--tls", metavar="FILE", help="the server's certificate, for a client of grid")
     parser.add_argument("--inflight", type=int, default=1, help="calls of coroutines")
     parser.add_argument("--size", type=int, default=512, help="bytes of payload, at least 32")
     parser.add_argument("--duration", type=seconds, default=2)
@@ -263,6 +271,10 @@ def parse_options() -> argparse.Namespace:
     options = parser.parse_args()
     if options.mode in MESSAGE_MODES and (options.library, options.caller) != ("grid", "blocking"):
         parser.error(f"--mode {options.mode} needs --library grid and --caller blocking")
+    if options.tls and (options.library, options.role) != ("grid", "run"):
+        parser.error("--tls needs run and --library grid")
+    if options.attachment and (options.library, options.caller, options.mode) != ("grid", "blocking", "echo"):
+        parser.error("--attachment needs --library grid, --caller blocking and --mode echo")
     if options.mode == "typed" and options.caller != "blocking":
         parser.error("--mode typed needs --caller blocking")
     return options
@@ -277,7 +289,8 @@ def main() -> None:
 
     if options.role == "serve":
         signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
-    library = LIBRARIES[options.library](options.address)
+    library: Library = (Grid(options.address, options.tls, options.attachment) if options.library == "grid" else
+                        Grpcio(options.address))
     if options.role == "serve":
         library.serve(wait_for_stop)
         return
