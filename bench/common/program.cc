@@ -55,7 +55,7 @@ void AddWorkloadFlags(const System& system, CLI::App& command, RunFlags* flags) 
   command.add_option("--inflight", workload.inflight, "messages in flight, or the stream's window")
       ->check(CLI::Range(1, 100'000));
   command.add_option("--size", workload.size, "bytes of payload")
-      ->check(CLI::Range(size_t{0}, size_t{64} << 20));
+      ->check(CLI::Range(size_t{0}, size_t{128} << 20));
   command.add_option("--rate", workload.rate, "messages per second; otherwise a closed loop")
       ->check(CLI::PositiveNumber);
   AddDurationFlag(command, "--duration", &workload.duration, "measured time, as 2s (the default)");

@@ -60,7 +60,6 @@ constexpr SingleHandler<uint64_t, Block> kGetBlock{HandlerId{19}};  // the reque
 constexpr auto kLockTime = 1ms;
 constexpr auto kComputeTime = 200us;
 constexpr size_t kSmallCallBytes = 512;
-constexpr size_t kMaxBlockBytes = size_t{1} << 20;
 constexpr auto kConnectLimit = 10s;
 
 // Uses kComputeTime of the CPU. The thread's CPU clock would cost system calls, so this reads the
@@ -90,8 +89,9 @@ absl::Status RegisterListing(Manager& manager, bool shared, const RegisterOption
 }
 
 absl::StatusOr<Block> GetBlock(uint64_t size) {
-  static Pages stored(kMaxBlockBytes);
-  if (size > kMaxBlockBytes) return absl::OutOfRangeError("--mode get reads at most 1 MiB");
+  static const uint64_t first_size = size;
+  static Pages stored(size);
+  if (size > first_size) return absl::OutOfRangeError("--mode get reads no more than at first");
   return Block{size, Attachment(AsBytes(std::string_view(stored.data(), size)), nullptr)};
 }
 

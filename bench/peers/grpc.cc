@@ -75,6 +75,7 @@ class Grpc final : public System {
     grpc::ServerBuilder builder;
     builder.AddListeningPort(place.address, ServerCredentials(place));
     builder.AddChannelArgument(GRPC_ARG_MINIMAL_STACK, 1);
+    builder.SetMaxReceiveMessageSize(-1);
     // By default the synchronous server keeps two idle threads, so it starts one for most calls.
     if (sleeps_) builder.SetSyncServerOption(grpc::ServerBuilder::MAX_POLLERS, 512);
     if (sleeps_) builder.RegisterService(&sleeping);

@@ -13,15 +13,17 @@ import asyncio
 import functools
 import json
 import math
+import operator
 import signal
 import time
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
-ECHO_ID, ECHO_BLOCK_ID, DOWNLOAD_ID, UPLOAD_ID = 9, 11, 17, 18  # see bench/e2e/grid_default.cc
+Result = TypeVar("Result")
+ECHO_ID, ECHO_BLOCK_ID, PUT_ID, DOWNLOAD_ID, UPLOAD_ID, GET_ID = 9, 11, 12, 17, 18, 19  # see bench/e2e/grid_default.cc
 # See bench/peers/grpc_client.h.
-ECHO_METHOD, DOWNLOAD_METHOD, UPLOAD_METHOD = "/bench/Echo", "/bench/OneWay/", "/bench/Upload"
+ECHO_METHOD, PUT_METHOD, DOWNLOAD_METHOD, UPLOAD_METHOD = "/bench/Echo", "/bench/Put", "/bench/OneWay/", "/bench/Upload"
 MESSAGE_MODES = "actor", "publish"
 KIND, ACTOR, TOPIC = "bench/sink", "bench/sink/1", "bench/topic"
 ITEMS_PER_CLOCK_READ = 256
@@ -31,6 +33,7 @@ BYTES_PER_CLOCK_READ = 1 << 20
 class Library(Protocol):
     def blocking_echo(self) -> Callable[[bytes], bytes]: ...
     def awaited_echo(self) -> Callable[[bytes], Awaitable[bytes]]: ...
+    def blocking_put(self) -> Callable[[bytes], int]: ...
     def blocking_download(self, item: bytes) -> Iterable[bytes]: ...
     def awaited_download(self, item: bytes) -> AsyncIterable[bytes]: ...
     def blocking_upload(self, items: Iterator[bytes]) -> None: ...
@@ -48,16 +51,32 @@ class Grid:
         self.upload = self.grid.Handler[grid.Raw, grid.Raw](UPLOAD_ID, input=grid.Raw)
         self.message = self.grid.Handler[grid.Raw, int](name="take")
         self.client = self.grid.Client(f"https://{address}" if certificate else address, tls_ca=certificate)
-        self.block = attachment and getattr(self.grid, attachment)
+        self.block: Any = attachment and getattr(self.grid, attachment)
+        if self.block:
+            self.put = self.grid.Handler[self.block[int], int](PUT_ID)
+            self.get = self.grid.Handler[int, self.block[int]](GET_ID)
 
     def blocking_echo(self) -> Callable[[bytes], bytes]:
         if self.block:
             echo = self.grid.Handler[self.block[int], self.block[int]](ECHO_BLOCK_ID)
-            return lambda data: self.client.call(echo, self.block(0, data)).data
+            return self.with_block(echo, operator.attrgetter("data"))
         return functools.partial(self.client.call, self.echo)
 
     def awaited_echo(self) -> Callable[[bytes], Awaitable[bytes]]:
         return functools.partial(self.client.aio.call, self.echo)
+
+    def blocking_put(self) -> Callable[[bytes], int]:
+        return self.with_block(self.put, int)
+
+    def with_block(self, handler: object, result_of: Callable[[Any], Result]) -> Callable[[bytes], Result]:
+        return lambda data: result_of(self.client.call(handler, self.block(0, data)))
+
+    def get_into(self, array: memoryview) -> int:
+        """Returns the size of the block."""
+        if self.block is not self.grid.Attached:
+            return len(self.client.call(self.get, len(array), into=array).data)
+        array[:] = self.client.call(self.get, len(array)).data
+        return len(array)
 
     def typed_echo(self) -> Callable[[str], str]:
         """Encodes a string, and checks the type of the response."""
@@ -107,12 +126,20 @@ class Grid:
         node = self.grid.Node(local=self.address, members=[])
         node.host(KIND, Sink)
         node.handle(self.echo)(lambda request: request)
+        if self.block:
+            @functools.cache
+            def stored(size: int) -> bytearray:
+                return bytearray(b"x") * size
+
+            node.handle(self.put)(lambda block: len(block.data))
+            node.handle(self.get)(lambda size: self.block(size, stored(size)))
         with node:
             wait()
 
 
 class Grpcio:
-    OPTIONS = [("grpc.enable_http_proxy", 0), ("grpc.minimal_stack", 1), ("SingleThreadedUnaryStream", 1)]
+    OPTIONS = [("grpc.enable_http_proxy", 0), ("grpc.minimal_stack", 1), ("SingleThreadedUnaryStream", 1),
+               ("grpc.max_receive_message_length", -1)]
 
     def __init__(self, address: str) -> None:
         import grpc  # type: ignore[import]
@@ -131,6 +158,10 @@ class Grpcio:
     def awaited_echo(self) -> Callable[[bytes], Awaitable[bytes]]:
         echo: Callable[[bytes], Awaitable[bytes]] = self.open(self.grpc.aio).unary_unary(ECHO_METHOD)
         return echo
+
+    def blocking_put(self) -> Callable[[bytes], int]:
+        put: Callable[[bytes], int] = self.open(self.grpc).unary_unary(PUT_METHOD, response_deserializer=int)
+        return put
 
     def blocking_download(self, item: bytes) -> Iterable[bytes]:
         stream: Iterable[bytes] = self.open(self.grpc).unary_stream(f"{DOWNLOAD_METHOD}{len(item)}")(b"")
@@ -153,7 +184,8 @@ class Grpcio:
     def serve(self, wait: Callable[[], None]) -> None:
         _, service, method = ECHO_METHOD.split("/")
         echo = self.grpc.unary_unary_rpc_method_handler(lambda request, _: request)
-        handlers = [self.grpc.method_handlers_generic_handler(service, {method: echo})]
+        put = self.grpc.unary_unary_rpc_method_handler(lambda request, _: b"%d" % len(request))
+        handlers = [self.grpc.method_handlers_generic_handler(service, {method: echo, PUT_METHOD.split("/")[-1]: put})]
         server = self.grpc.server(ThreadPoolExecutor(), handlers, options=self.OPTIONS)
         server.add_insecure_port(self.address)
         server.start()
@@ -211,6 +243,17 @@ def run_blocking(library: Library, mode: str, payload: bytes, meter: Meter) -> N
         while meter.count(1, len(typed(text)) == len(text)):
             pass
         return
+    if mode == "put":
+        put = library.blocking_put()
+        while meter.count(1, put(payload) == len(payload)):
+            pass
+        return
+    if mode == "get":
+        assert isinstance(library, Grid)
+        array = memoryview(bytearray(payload))
+        while meter.count(1, library.get_into(array) == len(array)):
+            pass
+        return
     if mode in ("echo", "typed"):
         echo = library.blocking_echo()
         while meter.count(1, len(echo(payload)) == len(payload)):
@@ -259,9 +302,11 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("role", choices=["run", "serve"])
     parser.add_argument("address")
     parser.add_argument("--library", choices=["grid", "grpcio"], default="grid")
-    parser.add_argument("--mode", choices=["echo", "typed", "oneway", "upload", *MESSAGE_MODES], default="echo")
+    parser.add_argument("--mode", choices=["echo", "typed", "put", "get", "oneway", "upload", *MESSAGE_MODES],
+                        default="echo")
     parser.add_argument("--caller", choices=["blocking", "coroutine"], default="blocking")
-    parser.add_argument("--attachment", choices=["Attached"], help="grid's class for the payload of a blocking echo")
+    parser.add_argument("--attachment", choices=["Attached", "Shared"],
+                        help="grid's class for the payload of a blocking echo, put or get")
     parser.add_argument("--tls", metavar="FILE", help="the server's certificate, for a client of grid")
     parser.add_argument("--inflight", type=int, default=1, help="calls of coroutines")
     parser.add_argument("--size", type=int, default=512, help="bytes of payload, at least 32")
@@ -273,8 +318,12 @@ def parse_options() -> argparse.Namespace:
         parser.error(f"--mode {options.mode} needs --library grid and --caller blocking")
     if options.tls and (options.library, options.role) != ("grid", "run"):
         parser.error("--tls needs run and --library grid")
-    if options.attachment and (options.library, options.caller, options.mode) != ("grid", "blocking", "echo"):
-        parser.error("--attachment needs --library grid, --caller blocking and --mode echo")
+    if (options.attachment or options.mode in ("put", "get")) and options.caller != "blocking":
+        parser.error("--attachment, --mode put and --mode get need --caller blocking")
+    if options.mode == "get" and options.library != "grid":
+        parser.error("--mode get needs --library grid")
+    if options.mode in ("put", "get") and options.library == "grid" and not options.attachment:
+        parser.error(f"--mode {options.mode} needs --attachment")
     if options.mode == "typed" and options.caller != "blocking":
         parser.error("--mode typed needs --caller blocking")
     return options
@@ -289,12 +338,16 @@ def main() -> None:
 
     if options.role == "serve":
         signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
-    library: Library = (Grid(options.address, options.tls, options.attachment) if options.library == "grid" else
-                        Grpcio(options.address))
+    library: Library
+    if options.library == "grid":
+        library = Grid(options.address, options.tls, options.attachment)
+    else:
+        library = Grpcio(options.address)
     if options.role == "serve":
         library.serve(wait_for_stop)
         return
-    payload, meter = encoded_string(options.size), Meter(options.warm_up, options.duration)
+    payload = b"x" * options.size if options.mode in ("put", "get") else encoded_string(options.size)
+    meter = Meter(options.warm_up, options.duration)
     if options.caller == "blocking":
         run_blocking(library, options.mode, payload, meter)
     else:

@@ -1,4 +1,5 @@
 """The examples of the manual, of the README and of tools/, and the types that users see."""
+import contextlib
 import pathlib
 import re
 import subprocess
@@ -49,6 +50,21 @@ def test_the_pipeline_of_the_manual(tmp_path: pathlib.Path, monkeypatch: pytest.
             assert server.wait(LIMIT) == 0
 
 
+def test_the_store_of_the_manual():
+    pytest.importorskip("numpy")
+    shelf, trainer = (blocks("grid/docs/python-arrays.md", fence, "") for fence in ("shelf", "trainer"))
+    assert (shelf + trainer).count("\n") < 40
+    addresses = [free_address() for _ in range(4)]
+    with contextlib.ExitStack() as stack:
+        for address in addresses[1:]:  # one is down
+            stack.enter_context(script(shelf, address))
+        group = grid.Client(addresses[1:]).group()
+        until(lambda: all(type(one) is grid.NotFound for one in group.gather(grid.Handler(2), "").values()))
+        with script(shelf.partition("node, ")[0] + trainer, *addresses) as client:
+            status, output = client.result()
+            assert status == 0, output
+
+
 def test_ping_and_pong():
     one, two, folder = free_address(), free_address(), ROOT / "tools/examples/python"
     with Program(sys.executable, folder / "member.py", one, two) as first, \
@@ -91,6 +107,18 @@ async def use(client: grid.Client, node: grid.Node) -> int:
     node.actor("a/b").send(ADD, "a")  # wrong
     await node.aio.names(7)  # wrong
     anything = client.call("find", 7)
+    PUT, GET = grid.Handler[grid.Shared[str], int](2), grid.Handler[str, grid.Shared[str]](3)
+    group = node.group().owners("a", 3).view(["b"])
+    async with grid.Shared("a", [1]) as block:
+        sizes: dict[str, int] = await group.aio.quorum(PUT, block, count=2)
+    key, view = group.call(GET, "a", hedge=0.1, into=bytearray(1))
+    length: int = len(key.upper()) + view.nbytes + client.call(GET, "a", into=view).data.nbytes
+    group.quorum(PUT, grid.Shared(7, b""))  # wrong
+    group.call("find", "a")  # wrong
+    number: int = (await group.aio.call(GET, "a")).value  # wrong
+    counts: dict[str, int] = group.gather(FIND, "a")  # wrong
+    with group.upload(FIND, "a") as upload:
+        names: dict[str, str] = upload.finish()  # wrong
     return sum(client.stream(FIND, "a")) + len(await node.aio.names("a")) + len(node.start_actor("a/b"))
 """.splitlines()
     (tmp_path / "use.py").write_text("\n".join(lines))

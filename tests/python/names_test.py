@@ -66,7 +66,7 @@ def test_each_server_of_a_list_has_its_own_ids(queries: list[object]) -> None:
 @pytest.mark.parametrize(("limit", "timeout"), [(2, 60), (600, 4)])
 def test_a_handler_is_missing_only_after_a_wait_for_first_dials(
         monkeypatch: pytest.MonkeyPatch, limit: int, timeout: int) -> None:
-    monkeypatch.setattr(_schemas, "_FIRST_DIAL_SECONDS", limit)
+    monkeypatch.setattr(_schemas, "FIRST_DIAL_SECONDS", limit)
     address = free_address()
     with serving(address, "other"), socket.create_server(("127.0.0.1", 0)) as silent:
         with grid.Client([address, f"127.0.0.1:{silent.getsockname()[1]}"]) as client:
@@ -86,7 +86,7 @@ def test_an_attempt_is_not_sent_on_a_later_connection() -> None:
         assert _native.next_attempt(attempts, False)[1]
 
     def send() -> Any:
-        yield _native.attempt_request, attempts, 1, None, float("inf"), None
+        yield _native.attempt_request, attempts, 1, None, float("inf"), None, None
 
     with serving(address, "delete", "read", run=lambda name: ran.append(name)):
         client.call("read")

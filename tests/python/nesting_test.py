@@ -8,7 +8,7 @@ import pytest
 
 import grid
 from grid import _native
-from programs import LIMIT, free_address, until
+from programs import LIMIT, free_address, gridctl, until
 
 TWO_WAY = grid.Handler[None, int](4, input=int)
 SHORT = 1.0
@@ -138,3 +138,37 @@ def test_a_blocking_message_does_not_wait_for_a_task_of_its_thread(member: grid.
     with member:
         asyncio.run(main(member.actor("a/log/1")))
         assert sorted(member.actor("a/log/1").call("read")) == [1, 2]
+
+
+def test_nested_calls_carry_the_trace_on(member: grid.Node) -> None:
+    traced, upload = grid.Handler[None, str](3, "call"), grid.Handler[None, str](2, "stream", input=int)
+    seen: list[object] = []
+
+    def trace(*_: object) -> str:
+        return grid.context()._trace
+
+    class Relay(grid.Actor):
+        @grid.on("relay")
+        async def relay(self, _: None) -> str:
+            return await client.aio.call(traced)
+
+    @member.handle(upload)
+    def stream(_: None, numbers: Iterator[int]) -> Iterator[str]:
+        yield trace(*numbers)
+
+    @member.handle(grid.Handler(1, "outer"))
+    def outer(_: None) -> int:
+        group = member.group()
+        seen[:] = (client.call(traced), client.call("call", metadata={"a": "1"}), client.stream(upload).finish(),
+                   member.actor("a/relay/1").call("relay"), group.call(traced), *group.gather(traced).values(),
+                   *group.quorum(traced, count=1).values(), *group.upload(upload, count=1).finish().values())
+        return 1
+
+    member.handle(traced)(trace)
+    member.host("a/relay", Relay)
+    with member, grid.Client(member.name) as client:
+        parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+        gridctl("call", "--remote", member.name, "outer", "--traceparent", parent, "--tracestate", "a=1,b=2")
+        assert seen == [parent + "a=1,b=2"] * 8
+        client.call("outer")
+        assert seen == [""] * 8

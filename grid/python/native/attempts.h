@@ -55,7 +55,8 @@ class Attempts : public std::enable_shared_from_this<Attempts> {
                Reply reply) {
     id_ = id;
     timeout_ = std::min<Duration>(options.deadline - begun_, context().options.timeouts.request);
-    auto done = [self = shared_from_this(), query, reply](absl::StatusOr<Buffer> response) {
+    auto done = [self = shared_from_this(), query,
+                 reply = std::move(reply)](absl::StatusOr<Buffer> response) mutable {
       if (!query || !response.ok()) self->Report(response.status());
       reply(std::move(response));
     };

@@ -3,27 +3,19 @@
 
 #include "grid/python/native/attempts.h"
 #include "grid/python/native/owned_node.h"
-#include "serialization/metadata.h"
 
 namespace grid::python {
 namespace {
 
-// A connection, or any member of a group; with or without a subroute.
-using Destination = std::pair<std::shared_ptr<const Requester>, std::shared_ptr<const Streamer>>;
-using DestinationHandle = std::shared_ptr<Destination>;
-
 DestinationHandle NewDestination(const NodeHandle& node, const std::string& host,
                                  const std::string& subroute) {
-  const auto handle_of = [](auto peer) {
-    const auto shared = std::make_shared<decltype(peer)>(std::move(peer));
-    return std::make_shared<Destination>(shared, shared);
-  };
   if (host.empty()) {
     const PeerGroup group = Checked(node->Group());
-    return handle_of((subroute.empty() ? group : group.Subroute(subroute)).Any());
+    return DestinationOf((subroute.empty() ? group : group.Subroute(subroute)).Any());
   }
   const Connection connection = node->manager().Connection(host);
-  return subroute.empty() ? handle_of(connection) : handle_of(connection.Subroute(subroute));
+  return subroute.empty() ? DestinationOf(connection)
+                          : DestinationOf(connection.Subroute(subroute));
 }
 
 using ServersHandle = std::shared_ptr<internal::PeerSet>;
@@ -43,24 +35,41 @@ std::pair<std::string, int64_t> NextAttempt(const AttemptsHandle& of, bool missi
   return of->Next(missing);
 }
 
-// Copies the data once, for all attempts of a call.
-std::shared_ptr<Attachment> NewAttachment(const Borrowed& data) {
-  return std::make_shared<Attachment>(Buffer::CopyOf(data.view()));
+// Receives the response's attachment into `into`, whose loan lasts until the call completes. The response
+// keeps that buffer exported.
+auto ReplyInto(ReplyTo reply, const Lent& into, const CallControl& control,
+               RequestOptions& options) {
+  const Attachment memory = into.Export(/*writable=*/true);
+  options.attachment_into = {const_cast<uint8_t*>(memory.data()), memory.size()};
+  return [reply = std::move(reply), memory = memory,
+          use = into.loan->Track(memory, control.Canceller())](
+             absl::StatusOr<Buffer> response) mutable {
+    if (response.ok() && response->has_attachment() &&
+        response->attachment().data() == memory.data())
+      response->Attach(memory.Slice(0, response->attachment().size()));
+    memory = {};
+    use = {};
+    reply(std::move(response));
+  };
 }
 
 template <typename To, bool kIsQuery = false>
 CancelHandle Request(ReplyTo reply, const To& to, int id, const Body& request, Deadline deadline,
-                     const Metadata& metadata) {
-  const CallControl control;
-  const RequestOptions options{.metadata = metadata, .deadline = deadline, .parent = control};
-  const auto send = [&](PayloadRef payload) {
+                     OwnedMeta meta, const std::optional<Lent>& into) {
+  const CallControl control{deadline, std::move(meta)};
+  RequestOptions options = control.Options();
+  const auto send = [&](auto completion) {
+    Buffer whole = request.has_attachment() ? request.Whole(control.Canceller()) : Buffer();
+    const PayloadRef payload =
+        whole.is_nil() ? PayloadRef(request.payload.view()) : std::move(whole);
     if constexpr (std::is_same_v<To, AttemptsHandle>) {
-      to->Request(HandlerId{id}, payload, options, kIsQuery, std::move(reply));
+      to->Request(HandlerId{id}, payload, options, kIsQuery, std::move(completion));
     } else {
-      to->first->StartRequest(HandlerId{id}, payload, options, ReplyHandler(std::move(reply)));
+      to->first->StartRequest(HandlerId{id}, payload, options, ReplyHandler(std::move(completion)));
     }
   };
-  request.attachment != nullptr ? send(request.Copy()) : send(request.payload.view());
+  into.has_value() ? send(ReplyInto(std::move(reply), *into, control, options))
+                   : send(std::move(reply));
   return control.cancellation;
 }
 
@@ -69,19 +78,26 @@ const Streamer& StreamerOf(const DestinationHandle& to) { return *to->second; }
 
 template <typename To>
 void OpenStream(ReplyTo reply, const To& to, int id, const Borrowed& request, bool has_input,
-                Deadline deadline, const Metadata& metadata) {
-  const StreamOptions options{.has_input = has_input, .metadata = metadata, .deadline = deadline};
+                Deadline deadline, const OwnedMeta& meta) {
+  const StreamOptions options{.has_input = has_input,
+                              .trace = meta.trace,
+                              .metadata = meta.metadata,
+                              .trace_state = meta.trace_state,
+                              .deadline = deadline};
   auto end = StreamerOf(to).OpenStream(HandlerId{id}, request.view(), options);
   end.ok() ? reply(std::make_shared<BufferedStream>(*std::move(end))) : reply(end.status());
 }
 
 bool TryWriteMessage(const StreamHandle& to, const Body& value) {
-  return value.attachment == nullptr && to->TryWrite(value.payload.view());
+  return !value.has_attachment() && to->TryWrite(value.payload.view());
 }
 
 void WriteMessage(ReplyTo reply, const StreamHandle& to, const Body& value) {
-  value.attachment != nullptr ? to->Write(value.Copy(), std::move(reply))
-                              : to->Write(value.payload.view(), std::move(reply));
+  if (!value.has_attachment()) return to->Write(value.payload.view(), std::move(reply));
+  const auto cancel = [weak = std::weak_ptr(to)] {
+    if (const StreamHandle stream = weak.lock()) stream->Cancel();
+  };
+  to->Write(value.Whole(cancel), std::move(reply));
 }
 
 void AwaitMessages(ReplyTo reply, const StreamHandle& from) { from->Await(std::move(reply)); }
@@ -90,7 +106,7 @@ void EndStream(const StreamHandle& of, bool cancel) { cancel ? of->Cancel() : of
 
 template <auto kRequest>
 bool ExportRequest(const char* name) {
-  return Export<kRequest>(name, "reply", "to", "handler", "request", "end", "metadata");
+  return Export<kRequest>(name, "reply", "to", "handler", "request", "end", "metadata", "into");
 }
 template <auto kOpen>
 bool ExportOpen(const char* name) {
@@ -102,7 +118,6 @@ bool ExportOpen(const char* name) {
     Export<NewServers>("new_servers", "node"),
     Export<NewAttempts>("new_attempts", "servers", "subroute", "stream"),
     Export<NextAttempt>("next_attempt", "attempts", "missing"),
-    Export<NewAttachment>("new_attachment", "Attached.data"),
     ExportRequest<Request<DestinationHandle>>("request"),
     ExportRequest<Request<AttemptsHandle>>("attempt_request"),
     ExportRequest<Request<AttemptsHandle, true>>("attempt_query"),

@@ -8,7 +8,6 @@
 #include <optional>
 #include <tuple>
 
-#include "serialization/attachment.h"
 #include "serialization/metadata.h"
 
 namespace grid::python {
@@ -34,17 +33,6 @@ struct Borrowed : Py_buffer {
   ~Borrowed() { PyBuffer_Release(this); }
   BytesView view() const { return {static_cast<const uint8_t*>(buf), static_cast<size_t>(len)}; }
 };
-// A payload, or a pair of it and the handle of its attachment.
-struct Body {
-  Buffer Copy() const {
-    Buffer copy = Buffer::CopyOf(payload.view());
-    if (attachment != nullptr) copy.Attach(*attachment);
-    return copy;
-  }
-
-  Borrowed payload;
-  std::shared_ptr<Attachment> attachment;
-};
 
 inline void Read(PyObject* object, Label, PyObject*& out) { out = object; }
 inline void Read(PyObject* object, Label label, bool& out) {
@@ -61,11 +49,12 @@ inline void Read(PyObject* object, Label label, uint64_t& out) {
   Expect(PyLong_Check(object), object, label, "an int");
   out = PyLong_AsUnsignedLongLongMask(object);
 }
-inline void Read(PyObject* object, Label label, Period& out) {
+template <typename Unit>
+void Read(PyObject* object, Label label, std::chrono::duration<int64_t, Unit>& out) {
   const Seconds time(PyFloat_AsDouble(object));
   Expect(PyErr_Occurred() == nullptr && !PyBool_Check(object), object, label, "seconds");
   Expect(time.count() >= 0 && time <= kMaxTime, object, label, "0 to 49 days", PyExc_ValueError);
-  out = std::chrono::ceil<Period>(time);
+  out = std::chrono::ceil<std::chrono::duration<int64_t, Unit>>(time);
 }
 inline void Read(PyObject* object, Label, Deadline& out) {
   const Seconds time(PyFloat_AsDouble(object));
@@ -107,12 +96,6 @@ void Read(PyObject* object, Label, std::shared_ptr<T>& out) {
   if (handle == nullptr) throw PythonError();
   if (handle->forks != fork_count) Check(absl::FailedPreconditionError("a fork has ended it"));
   out = std::static_pointer_cast<T>(handle->value);
-}
-inline void Read(PyObject* object, Label label, Body& out) {
-  if (!PyTuple_Check(object) || PyTuple_Size(object) != 2) return Read(object, label, out.payload);
-  Read(PyTuple_GetItem(object, 0), label, out.payload);
-  Read(PyTuple_GetItem(object, 1), label, out.attachment);
-  if (out.attachment->empty()) out.attachment = nullptr;
 }
 template <typename T>
 void Read(PyObject* object, Label label, std::optional<T>& out) {

@@ -6,29 +6,9 @@
 #include "grid/actor/internal/foreign_hook.h"
 #include "grid/actor/placement.h"
 #include "grid/node/reports/offered_handlers.h"
+#include "grid/python/native/encoded.h"
 
-namespace grid {
-namespace python {
-// A value that Python encodes and decodes.
-struct Encoded {
-  BytesView outgoing = {};
-  std::string incoming = {};
-};
-}  // namespace python
-
-template <>
-struct Codec<python::Encoded> {
-  static absl::Status Encode(const python::Encoded& value, Buffer& out) {
-    out.Append(value.outgoing);
-    return absl::OkStatus();
-  }
-  static absl::Status Decode(BytesView bytes, python::Encoded& value, const DecodeLimits&) {
-    value.incoming = AsText(bytes);
-    return absl::OkStatus();
-  }
-};
-
-namespace python {
+namespace grid::python {
 namespace {
 
 using OptionalText = std::optional<std::string>;
@@ -57,7 +37,7 @@ std::shared_ptr<Recipients> NewRecipients(const NodeHandle& node, const std::str
 
 CancelHandle Deliver(ReplyTo reply, const std::shared_ptr<Recipients>& recipients,
                      const std::string& how, const std::string& type, const Borrowed& value,
-                     Deadline deadline, Metadata metadata) {
+                     Deadline deadline, OwnedMeta meta) {
   const auto answered = [reply](const absl::StatusOr<Answer<Encoded>>& answer) {
     answer.ok() ? reply(Buffer::CopyOf(answer->value.incoming)) : reply(answer.status());
   };
@@ -69,7 +49,7 @@ CancelHandle Deliver(ReplyTo reply, const std::shared_ptr<Recipients>& recipient
     }
     results.status().ok() ? reply(std::move(by_name)) : reply(results.status());
   };
-  const CallControl control{deadline, std::move(metadata)};
+  const CallControl control{deadline, std::move(meta)};
   const Recipients to = recipients->With(control);
   if (how == "call") to.Call(TypeNamed(type), Encoded{value.view()}, answered);
   if (how == "send") to.Send(TypeNamed(type), Encoded{value.view()}, reply);
@@ -135,5 +115,4 @@ void ListNames(ReplyTo reply, const NodeHandle& node, const std::string& path) {
     Export<ListNames>("names", "reply", "node", "path")};
 
 }  // namespace
-}  // namespace python
-}  // namespace grid
+}  // namespace grid::python

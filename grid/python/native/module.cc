@@ -34,7 +34,9 @@ std::vector<Event> TakeEvents(const PortHandle& port, Period limit) {
     port->Wait(limit);
     PyEval_RestoreThread(thread);
   }
-  return port->Take();
+  std::vector<Event> events = port->Take();
+  ReleaseReturnedBuffers();  // afterwards, so that a completed call has usually left no export
+  return events;
 }
 
 // Its events are (level of the module logging, text, lines that were dropped before it).

@@ -2,13 +2,12 @@
 #ifndef GRID_GRID_PYTHON_NATIVE_OWNED_NODE_H_
 #define GRID_GRID_PYTHON_NATIVE_OWNED_NODE_H_
 
-#include "grid/python/native/port.h"
+#include "grid/python/native/call_control.h"
 
 #include <thread>
 
 #include "grid/node.h"
 #include "grid/python/native/services.h"
-#include "handlers/cancellation.h"
 
 namespace grid::python {
 
@@ -22,6 +21,11 @@ class OwnedNode : public Node, public std::enable_shared_from_this<OwnedNode> {
   Node& WithDirectory() {
     if (!HasDirectory()) python::Check(absl::FailedPreconditionError("this node has no directory"));
     return *this;
+  }
+  // Node::Group. Its first call may wait for the list of members, so the others wait for that one.
+  absl::StatusOr<PeerGroup> GroupOfAll() {
+    const std::lock_guard lock(grouping_);
+    return Group();
   }
   // Start and Stop each run once, and never together. All callers get the result.
   void Run(ReplyTo reply, bool start) {
@@ -46,22 +50,10 @@ class OwnedNode : public Node, public std::enable_shared_from_this<OwnedNode> {
   }
 
   NodeServices services_;
-  std::mutex running_, mutex_;  // the second guards the steps
+  std::mutex grouping_, running_, mutex_;  // the last guards the steps
   Step start_, stop_;
 };
 using NodeHandle = std::shared_ptr<OwnedNode>;
-using CancelHandle = std::shared_ptr<Cancellation>;
-
-// The parent of a call (handlers/parent_call.h), by which Python limits and cancels it.
-struct CallControl {
-  Inheritance ForNestedCall() const {
-    return {.deadline = deadline, .meta = {.metadata = metadata}, .cancellation = cancellation};
-  }
-
-  Deadline deadline = Deadline::max();
-  Metadata metadata = {};
-  CancelHandle cancellation = std::make_shared<Cancellation>();
-};
 
 }  // namespace grid::python
 

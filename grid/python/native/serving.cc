@@ -61,7 +61,7 @@ struct Receiver {
     TextPairs metadata;
     for (const auto entry : context.meta().metadata) metadata.emplace_back(entry.key, entry.value);
     address(method, std::move(job), caller.host, std::move(metadata), deadline,
-            std::move(arguments)...);
+            TraceForNestedCalls(context.meta()), std::move(arguments)...);
   }
 
   ReplyTo address;
@@ -285,7 +285,8 @@ void ServeReloads(ReplyTo address, const NodeHandle& node) {
     std::future<Outcome> ended = promise.get_future();
     auto job = std::make_shared<Job>();
     job->respond = [to = std::move(promise)](Outcome end) mutable { to.set_value(std::move(end)); };
-    address(std::string_view("on_reload"), std::move(job), cause, TextPairs(), Deadline::max());
+    address(std::string_view("on_reload"), std::move(job), cause, TextPairs(), Deadline::max(),
+            std::string());
     const absl::StatusOr<Buffer> lines = ended.get().result;
     if (!lines.ok()) return lines.status();
     return std::vector<std::string>(
@@ -310,7 +311,7 @@ void Order(const std::optional<JobHandle>& running, int timer, std::optional<Per
 }
 
 void AnswerJob(const JobHandle& job, const Body& response) {
-  job->outcome.result = response.Copy();
+  job->outcome.result = response.Whole(nullptr);
   job->Finish();
 }
 

@@ -52,9 +52,9 @@ inline PyObject* ToPython(std::string_view text) {
 inline PyObject* ToPython(BytesView bytes) {
   return PyBytes_FromStringAndSize(AsText(bytes).data(), std::ssize(bytes));
 }
+PyObject* ToPython(const Attachment& bytes);  // a read-only buffer, without a copy
 inline PyObject* ToPython(const Buffer& body) {
-  return body.has_attachment() ? TupleOf(body.view(), body.attachment().view())
-                               : ToPython(body.view());
+  return body.has_attachment() ? TupleOf(body.view(), body.attachment()) : ToPython(body.view());
 }
 template <typename T>
 PyObject* ToPython(const std::shared_ptr<T>& value) {

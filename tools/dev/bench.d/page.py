@@ -121,7 +121,8 @@ def write_readme(readme: pathlib.Path, run: Run) -> None:
 
 def write_python(page: pathlib.Path, run: Run) -> None:
     head, tail = split_at_marks(page, PYTHON_MARKS if PYTHON_MARKS[0] in page.read_text(encoding="utf-8") else MARKS)
-    parts = [tables.as_markdown(python_rows.table(run)), paragraph(reporting.describe(run)),
+    measured = [table for table in (python_rows.table(run), python_rows.block_table(run)) if len(table) > 1]
+    parts = [*map(tables.as_markdown, measured), paragraph(reporting.describe(run)),
              paragraph(f"Command: `{run.command}`"), *(["Notes:\n", bullets(run.notes)] if run.notes else [])]
     page.write_text(head + "\n".join(parts) + tail, encoding="utf-8")
 

@@ -1,11 +1,12 @@
-"""The rows of tools/bench --python: the CPU of a Python process with grid, and with grpcio."""
+"""The rows of tools/bench --python: the CPU of a Python process with grid, and with grpcio or C++."""
 
 import dataclasses
 
+import loads
 import tables
-from loads import GRID, GRPC, MIB, Case, System, echo
+from loads import GRID, GRPC, KIB, MIB, Case, System, echo
 from results import Run
-from targets import Target
+from targets import NOISE, Target
 
 PROGRAM = "bench_python"
 
@@ -59,9 +60,57 @@ ROWS = [
     messaging("a publication of 200 B", "publish", 200),
     messaging("a publication of 1 MiB", "publish", MIB),
 ]
-CASES = [case for row in ROWS for case in (row.grid, row.grpcio) if case]
-TARGETS = [Target("CPU vs grpcio", row.grid, row.grpcio, row.key, row.share, at_least=False)
-           for row in ROWS if row.share]
+
+BLOCK_SIZES = 64 * KIB, MIB, 128 * MIB
+BLOCK_SYSTEMS = "Shared", "Attached", "C++", "grpcio"
+
+
+@dataclasses.dataclass(frozen=True)
+class BlockRow:
+    """One call at a time with a block. The end that is not measured is a C++ program."""
+
+    mode: str  # "put", or "get" into an array
+    end: str  # "client" or "server"
+    size: int
+
+    @property
+    def title(self) -> str:
+        return f"{self.mode} of {loads.bytes_text(self.size)}, {self.end}"
+
+    @property
+    def key(self) -> str:
+        return f"{self.end}_cpu_us"
+
+    @property
+    def cases(self) -> dict[str, Case]:
+        """By system. gRPC can't receive into an array."""
+        return {system: self._case(system) for system in BLOCK_SYSTEMS if (system, self.mode) != ("grpcio", "get")}
+
+    def _case(self, system: str) -> Case:
+        # The largest blocks need longer rounds, in which one call more or less does not matter.
+        case = dataclasses.replace(loads.calls(GRPC if system == "grpcio" else GRID, self.mode, 1, self.size),
+                                   load=f"Python, {self.title}", system=system,
+                                   timing=("500ms", "3s") if self.size == BLOCK_SIZES[-1] else None)
+        if system == "C++":
+            return case
+        flags = ("--library", "grpcio") if system == "grpcio" else ("--attachment", system)
+        if self.end == "server":
+            return dataclasses.replace(case, server=PROGRAM, serve=flags)
+        return dataclasses.replace(case, program=PROGRAM, run=(*case.run, *flags), server=case.program)
+
+    def targets(self) -> list[Target]:
+        bounds = {"C++": 1.2, "grpcio": 1 / 3} if self.size == BLOCK_SIZES[-1] else {"Attached": 1 + NOISE}
+        return [Target(f"CPU vs {system}", self.cases["Shared"], self.cases[system], self.key, bound, at_least=False)
+                for system, bound in bounds.items() if system in self.cases]
+
+
+BLOCK_ROWS = [BlockRow(mode, end, size) for mode in ("put", "get") for size in BLOCK_SIZES
+              for end in ("client", "server")]
+CASES = [*(case for row in ROWS for case in (row.grid, row.grpcio) if case),
+         *(case for row in BLOCK_ROWS for case in row.cases.values())]
+TARGETS = [*(Target("CPU vs grpcio", row.grid, row.grpcio, row.key, row.share, at_least=False)
+             for row in ROWS if row.share),
+           *(target for row in BLOCK_ROWS for target in row.targets())]
 
 
 def table(run: Run) -> tables.Table:
@@ -70,3 +119,15 @@ def table(run: Run) -> tables.Table:
                             for case in (row.grid, row.grpcio)),
                tables.with_range(run.ratio(row.grid, row.grpcio, row.key)) if row.grpcio else ""]
               for row in ROWS if run.median(row.grid))]
+
+
+def block_table(run: Run) -> tables.Table:
+    """CPU seconds for each GB."""
+    def cost(row: BlockRow, system: str) -> str:
+        micros = run.median(row.cases[system]).get(row.key) if system in row.cases else None
+        return tables.number(micros and micros * 1000 / row.size)
+
+    return [["load and end", *BLOCK_SYSTEMS, "Shared ÷ C++"],
+            *([row.title, *(cost(row, system) for system in BLOCK_SYSTEMS),
+               tables.with_range(run.ratio(row.cases["Shared"], row.cases["C++"], row.key))]
+              for row in BLOCK_ROWS if run.median(row.cases["Shared"]))]
