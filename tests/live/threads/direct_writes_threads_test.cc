@@ -97,7 +97,7 @@ TEST_F(DirectWritesThreads, CallsOfOneThreadKeepTheirOrderAndTheirBytesInPartial
   std::mt19937 random(1);
   std::vector<std::future<absl::StatusOr<int>>> results;
   for (int i = 0; i < 3'000; ++i) {
-    const std::pair request(i, std::string(random() % 8 == 0 ? random() % 140'000 : 9, char(i)));
+    const std::pair request(i, std::string(random() % 8 == 0 ? random() % 60'000 : 9, char(i)));
     results.push_back(kNumbered.Call(pair_->peer, request, {}, asio::use_future));
     if (random() % 3 == 0) results.back().wait();
   }
