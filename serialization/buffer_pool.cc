@@ -1,6 +1,9 @@
 #include "serialization/buffer_pool.h"
 
+#include <pthread.h>
+
 #include <algorithm>
+#include <atomic>
 #include <bit>
 #include <cstring>
 
@@ -77,9 +80,16 @@ void BufferPool::Charge(ptrdiff_t bytes) { state_->CountHandedOver(-bytes); }
 BufferPoolStats BufferPool::Stats() const { return state_->Stats(); }
 
 BufferPool& internal::ProcessPool() {
-  static const auto& pool = *new std::shared_ptr<BufferPool>(
+  using Owner = std::shared_ptr<BufferPool>;
+  static std::atomic<const Owner*> current = nullptr;
+  // Give a forked child a new pool, because a thread of the parent may hold a lock of this one.
+  [[maybe_unused]] static const int registered =
+      pthread_atfork(nullptr, nullptr, [] { current = nullptr; });
+  const Owner* pool = current;
+  if (pool != nullptr) return **pool;
+  auto made = std::make_unique<const Owner>(
       BufferPool::Create({.budget_bytes = SIZE_MAX, .retained_bytes = size_t{32} << 20}));
-  return *pool;
+  return current.compare_exchange_strong(pool, made.get()) ? **made.release() : **pool;
 }
 
 }  // namespace grid
