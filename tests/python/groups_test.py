@@ -197,6 +197,18 @@ def test_an_upload_ends_like_a_stream(group, shards):
     assert [shard.drained for shard in shards] == [[[0, 1, 2]]] * 3
 
 
+def test_a_write_that_is_cancelled_before_its_turn_cancels_the_upload(group, shards):
+    async def with_a_hole():
+        async with group.aio.upload(DRAIN) as upload:
+            writes = [asyncio.ensure_future(upload.write(piece)) for piece in range(3)]
+            writes[1].cancel()
+            await asyncio.gather(*writes, return_exceptions=True)
+
+    with pytest.raises(grid.Cancelled):
+        asyncio.run(with_a_hole())
+    assert [shard.drained for shard in shards] == [[]] * 3
+
+
 def test_acknowledged_arrays_survive_the_restarts_of_servers(tmp_path):
     """Two writers reuse one array each. Meanwhile the servers are killed in turn, and return with their files."""
     names, acknowledged, done = [free_address() for _ in range(3)], {}, threading.Event()

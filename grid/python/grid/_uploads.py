@@ -94,9 +94,25 @@ class Upload(BaseUpload[Response]):
 class AsyncUpload(BaseUpload[Response]):
     """An Upload for `async with`. The operations of several tasks run in the order in which they have begun."""
 
+    _unfinished = 0  # writes that have neither returned nor raised, such as one that was cancelled before its turn
+
     def write(self, value: object) -> Awaited[None]:
-        """As Upload.write. Cancelling it cancels the upload."""
-        return wait(in_order(self, math.inf, self._write(value)))
+        """As Upload.write. Cancelling it cancels the upload, at the latest in `finish`."""
+        self._unfinished += 1
+        return wait(in_order(self, math.inf, self._counted_write(value)))
+
+    def _counted_write(self, value: object) -> Operation[None]:
+        try:
+            yield from self._write(value)
+        except Exception:
+            self._unfinished -= 1
+            raise
+        self._unfinished -= 1
+
+    def _finish(self) -> Operation[dict[str, Response]]:
+        if self._unfinished and self._responses is None:
+            self.cancel()  # the servers would store the data with a hole
+        return (yield from super()._finish())
 
     async def finish(self) -> dict[str, Response]:
         """As Upload.finish."""
