@@ -8,6 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "grid/base/escape.h"
 #include "grid/base/text.h"
+#include "grid/transport/origin.h"
 #include "grid/transport/upgrade.h"
 
 namespace grid::admin {

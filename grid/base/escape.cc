@@ -6,7 +6,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "grid/base/text.h"
+#include "grid/base/text_scan.h"
 
 namespace grid::internal {
 namespace {

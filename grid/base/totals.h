@@ -4,6 +4,8 @@
 //   ++totals[&ActorStats::retries];            // any thread
 //   ActorStats stats;
 //   totals.AddTo(ActorMetrics(), &stats);      // the list that exporters walk, too
+//
+// ThreadNumber and WithOwnCount keep other shared counts apart by thread, too.
 #ifndef GRID_GRID_BASE_TOTALS_H_
 #define GRID_GRID_BASE_TOTALS_H_
 

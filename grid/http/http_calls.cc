@@ -17,6 +17,7 @@
 #include "grid/node.h"
 #include "grid/runtime/manager/handshake.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "grid/transport/origin.h"
 #include "grid/transport/plain_request.h"
 #include "grid/transport/spawn.h"
 #include "grid/transport/upgrade.h"

@@ -11,6 +11,7 @@
 #include "absl/time/time.h"
 #include "grid/base/escape.h"
 #include "grid/base/text.h"
+#include "grid/base/text_scan.h"
 #include "grid/json/json_parser.h"
 #include "grid/json/messagepack_json.h"
 #include "serialization/internal/big_endian.h"

@@ -4,7 +4,7 @@
 //   list->Add(std::move(completion));
 //   list->Tell(why);                       // completes all of them, and later ones
 //
-// Any thread.
+// Any thread. It is built on WaitingLine, a queue of waiters with deadlines for one thread.
 #ifndef GRID_GRID_LOOP_WAITING_LIST_H_
 #define GRID_GRID_LOOP_WAITING_LIST_H_
 

@@ -10,7 +10,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "grid/transport/network.h"
 
@@ -50,21 +49,6 @@ std::string_view BearerToken(const HttpRequest& request);
 
 // The answer to a refused request; closes the connection.
 HttpResponse RefusalResponse(const Refusal& refusal);
-
-// Defences against web pages that make a browser connect to a server that trusts its network.
-// Browsers name the page's site in the field Origin, and the name that they have dialled in Host.
-// Pure functions.
-//
-// Whether the value of a Host field is an IP address, localhost, or one of `names`, with any port.
-// Any other name may belong to a foreign site whose DNS record points here (DNS rebinding). A name
-// may have a port, which is ignored; "*" allows all.
-bool IsAllowedHost(std::string_view host, const std::vector<std::string>& names);
-
-// Whether `origin` is the site that `host` names.
-bool IsSameOrigin(std::string_view origin, std::string_view host);
-
-// Whether `origin` is one of `origins`, such as "https://console.example.com"; "*" allows all.
-bool IsListedOrigin(std::string_view origin, const std::vector<std::string>& origins);
 
 }  // namespace grid::internal
 

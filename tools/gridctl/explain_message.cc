@@ -12,6 +12,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
 #include "grid/base/text.h"
+#include "grid/base/text_scan.h"
 #include "serialization/checksum.h"
 #include "serialization/control_payloads.h"
 #include "serialization/merged.h"

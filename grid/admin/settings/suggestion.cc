@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "grid/base/text.h"
+#include "grid/base/wildcard.h"
 
 namespace grid::admin {
 namespace {

@@ -1,5 +1,7 @@
 // PeerAccess: gives the cluster's layers the peers of a Manager, and connections to nodes that are
 // not peers. It may outlive the Manager; calls then fail. Any thread.
+//
+// GuestConnection is one such connection, and MemberLinks chooses between the two kinds for each member.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_PEER_ACCESS_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_PEER_ACCESS_H_
 

@@ -13,6 +13,8 @@
 #include "absl/strings/str_split.h"
 #include "grid/base/host_url.h"
 #include "grid/base/text.h"
+#include "grid/base/text_scan.h"
+#include "grid/base/wildcard.h"
 #include "handlers/internal/subject.h"
 
 namespace grid::internal {

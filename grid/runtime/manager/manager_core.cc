@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/descriptors.h"
 #include "grid/base/host_url.h"
-#include "grid/base/text.h"
+#include "grid/base/wildcard.h"
 #include "grid/runtime/link/link.h"
 #include "grid/runtime/link/stats_sum.h"
 #include "grid/runtime/manager/check_options.h"

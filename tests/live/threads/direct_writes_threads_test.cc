@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "grid/runtime/io/io_loop.h"
-#include "grid/runtime/link/large_responses.h"
+#include "grid/runtime/link/caller_pace.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/with_timeout.h"
 #include "handlers/stream_handler.h"

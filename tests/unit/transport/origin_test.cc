@@ -1,4 +1,4 @@
-#include "grid/transport/upgrade.h"
+#include "grid/transport/origin.h"
 
 #include <gtest/gtest.h>
 

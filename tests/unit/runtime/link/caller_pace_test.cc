@@ -1,4 +1,4 @@
-#include "grid/runtime/link/large_responses.h"
+#include "grid/runtime/link/caller_pace.h"
 
 #include <gtest/gtest.h>
 
