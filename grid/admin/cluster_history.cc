@@ -1,9 +1,11 @@
 #include "grid/admin/cluster_history.h"
 
 #include <boost/json/array.hpp>
+#include <boost/json/value_from.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <ranges>
 #include <set>
 #include <utility>
 #include <vector>
@@ -159,6 +161,19 @@ void RecentReports::Set(const internal::MemberReports& done, TimePoint at) {
              of.running > 0, report.at(side).at(row).as_object());
       }
     }
+  }
+}
+
+void RecentReports::AddTotals(const internal::MemberReports& totals) {
+  for (auto [report, member] : std::views::zip(json_, totals.members)) {
+    for (const auto& [side, handlers] :
+         {std::pair("served", &member.served), std::pair("called", &member.called)}) {
+      for (auto [row, of] : std::views::zip(report.at(side).as_array(), *handlers))
+        row.as_object()["total_errors"] = boost::json::value_from(of.errors);
+    }
+    if (member.rejected)
+      report.as_object()["total_rejected"] = boost::json::value_from(*member.rejected);
+    report.as_object()["unknown_handlers"] = boost::json::value_from(member.unknown_handlers);
   }
 }
 

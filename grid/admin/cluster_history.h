@@ -69,6 +69,9 @@ class RecentReports {
  public:
   // `done`: the work of the period that ends `at`.
   void Set(const internal::MemberReports& done, TimePoint at);
+  // Adds the counts since each member's start, so that a rare error stays visible: "total_errors" of each
+  // handler, "total_rejected" and "unknown_handlers". `totals`: the reports that `done` was derived from.
+  void AddTotals(const internal::MemberReports& totals);
 
   // The members of CallsJson, each with the "duration_us" of the program's requests. A member or
   // handler that keeps earlier durations has them in "last_duration_us", with their "age_seconds".

@@ -68,11 +68,13 @@ std::string TextIn(const json::value& value, const char* key) {
 
 // Empty where there is nothing to tell.
 std::string EventOf(const internal::TracedCalls& ended) {
-  if (ended.calls.empty() && ended.problems.empty() && ended.missed == 0) return "";
+  if (ended.calls.empty() && !ended.unwatched.has_value() && ended.missed == 0) return "";
   json::array calls, problems(ended.problems.begin(), ended.problems.end());
   for (const internal::TracedCall& call : ended.calls) calls.push_back(CallJson(call));
-  const json::object event = {
+  json::object event = {
       {"calls", std::move(calls)}, {"missed", ended.missed}, {"problems", std::move(problems)}};
+  if (ended.unwatched)
+    event["unwatched"] = json::array(ended.unwatched->begin(), ended.unwatched->end());
   return absl::StrCat("data: ", SerializeJson(event), "\n\n");
 }
 
@@ -165,6 +167,7 @@ asio::awaitable<void> Console::Collect() {
   std::move(others.begin(), others.end(), std::back_inserter(now.members));
   if (!totals_.members.empty()) {
     done_.Set(ForPublicPage(Since(totals_, now)), at);
+    done_.AddTotals(now);
     seconds_ = std::chrono::duration<double>(at - at_).count();
   }
   history_.Add(now, at);
@@ -224,10 +227,8 @@ asio::awaitable<Page> Console::Names(const PageRequest& request) {
               .body = "there are no names: this node has no directory (--directory none)\n"};
     co_return none;
   }
-  if (const absl::Status ready = node->Ready(); !ready.ok()) {
-    Page later{.status = 503, .body = "not ready: " + internal::PublicReason(ready) + "\n"};
-    co_return later;
-  }
+  if (!subject_.IsRunning())
+    co_return Failure(503, absl::UnavailableError("the node is not running"));
   const std::string search = absl::AsciiStrToLower(request.Text("search"));
   if (request.Text("reuse") == "1" && names_.complete && !names_.stale &&
       RealClock()->Now() < names_at_ + kReusePerName * std::ssize(names_.entries))
@@ -243,8 +244,12 @@ asio::awaitable<Page> Console::Names(const PageRequest& request) {
   absl::StatusOr<Resolution> found = co_await node->directory().Resolve(std::move(all), kPatience);
   --resolving_;
   if (!found.ok()) {
-    Page failed{.status = 503,
-                .body = "can't read the directory: " + internal::ErrorKind(found.status()) + "\n"};
+    const absl::Status ready = node->Ready();
+    Page failed{
+        .status = 503,
+        .body = ready.ok()
+                    ? "can't read the directory: " + internal::ErrorKind(found.status()) + "\n"
+                    : "not ready: " + internal::PublicReason(ready) + "\n"};
     co_return failed;
   }
   names_ = *std::move(found);

@@ -48,7 +48,10 @@ Operations::Outcome Stop(const Node& node, const std::string& actor) {
   const StopRequest request{.name = *name, .member = node.name()};
   const absl::StatusOr<StopResult> stopped = co_await node.starter().Stop(request);
   if (!stopped.ok()) co_return stopped.status();
-  co_return Said(actor + (stopped->killed ? " killed" : " stopped"));
+  if (!stopped->killed) co_return Said(actor + " stopped");
+  co_return absl::DataLossError(absl::StrCat(
+      actor, " was killed, because it had not stopped within ",
+      request.limit / std::chrono::seconds(1), " s; its queued messages were dropped"));
 }
 
 Operations::Outcome List(const Node& node, const std::string& member, bool listed) {

@@ -76,6 +76,19 @@ void CallLedger::AddUnsent(const std::string& peer, uint16_t handler, const Subr
                   .name = counters.name()});
 }
 
+void CallLedger::AddUnknown(uint16_t handler) {
+  constexpr size_t kMost = 5;
+  std::lock_guard lock(mutex_);
+  std::erase(unknown_, handler);
+  if (unknown_.size() == kMost) unknown_.erase(unknown_.begin());
+  unknown_.push_back(handler);
+}
+
+std::vector<uint16_t> CallLedger::Unknown() const {
+  std::lock_guard lock(mutex_);
+  return unknown_;
+}
+
 void CallLedger::ForEach(absl::FunctionRef<void(const CallCounters&)> visit) const {
   std::lock_guard lock(mutex_);
   for (const auto& [entry, counters] : served_) visit(*counters);

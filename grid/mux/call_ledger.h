@@ -11,6 +11,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
@@ -77,9 +78,13 @@ class CallLedger {
   // A call of ours that has not left for `peer`.
   void AddUnsent(const std::string& peer, uint16_t handler, const SubrouteId* subroute,
                  absl::StatusCode why);
+  // A peer's call to a handler that is not registered.
+  void AddUnknown(uint16_t handler);
 
   // Any thread.
   void ForEach(absl::FunctionRef<void(const CallCounters&)> visit) const;
+  // The last few handlers of AddUnknown.
+  std::vector<uint16_t> Unknown() const;
 
  private:
   using Side = CallCounters::Side;
@@ -105,6 +110,7 @@ class CallLedger {
 
   mutable std::mutex mutex_;  // see above
   Map<const HandlerEntry*> served_;
+  std::vector<uint16_t> unknown_;
   Map<SubrouteId> called_;  // without a subroute: an id that is empty but for the handler
 };
 

@@ -32,6 +32,10 @@ uint64_t CallWatch::NewSpan(const TraceContext& trace) {
   return exporters_.empty() ? 0 : (random_ += 0x9e3779b97f4a7c16) | 1;
 }
 
+void CallWatch::Inspect(EndedCall& call, bool is_request, BytesView payload) const {
+  if (const Inspector inspector = inspector_) inspector(call, is_request, payload);
+}
+
 void CallWatch::Report(const EndedCall& call) {
   std::shared_lock lock(mutex_);
   for (const auto& [number, watcher] : watchers_) watcher(call);

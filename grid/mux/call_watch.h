@@ -19,6 +19,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
+#include "serialization/bytes.h"
 #include "serialization/trace_context.h"
 
 namespace grid {
@@ -36,6 +37,7 @@ struct EndedCall {
   std::string name = {};     // of the handler; empty: none
   std::string address = {};  // of the peer's socket; empty if the call was not sent
   uint64_t span = 0;         // CallMeta::span
+  std::string actor = {}, message_type = {};  // set by the inspector
 };
 
 class CallWatch {
@@ -43,6 +45,9 @@ class CallWatch {
   // Called on the I/O threads, on several at a time, in the middle of what they do: it must neither block
   // nor call anything of the library.
   using Watcher = std::function<void(const EndedCall&)>;
+  // Adds what only a higher layer can read from a payload, such as an error inside a response. It is
+  // called like a watcher, for the request and for each response. A payload may be compressed.
+  using Inspector = void (*)(EndedCall& call, bool is_request, BytesView payload);
 
   // `exports_spans`: it exports a span for each served call whose trace is sampled.
   uint64_t Add(Watcher watcher, bool exports_spans = false);
@@ -53,9 +58,12 @@ class CallWatch {
   // The id of the span for a served call with this trace; 0 if none is exported.
   uint64_t NewSpan(const TraceContext& trace);
   void Report(const EndedCall& call);
+  void SetInspector(Inspector inspector) { inspector_ = inspector; }
+  [[gnu::cold]] void Inspect(EndedCall& call, bool is_request, BytesView payload) const;
 
  private:
   std::atomic<bool> active_{false};
+  std::atomic<Inspector> inspector_{nullptr};
   std::atomic<uint64_t> random_{0};  // seeded by the first exporter
   std::shared_mutex mutex_;
   uint64_t next_ ABSL_GUARDED_BY(mutex_) = 1;

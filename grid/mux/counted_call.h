@@ -31,6 +31,10 @@ struct CountedCall {
     if (watched == nullptr) return;
     (of_request ? watched->call.request_bytes : watched->call.response_bytes) += bytes;
   }
+  void Inspect(Bytes which, BytesView payload) {
+    if (watched != nullptr)
+      watched->watch.Inspect(watched->call, which == Bytes::kOfRequest, payload);
+  }
   // Its handler has ended. `waited`: for a worker; 0: it needed none.
   void Handled(Duration waited, TimePoint now) {
     if (counters == nullptr) return;
@@ -64,7 +68,7 @@ struct CountedCall {
   void EndUntimed(absl::StatusCode code) {
     if (counters == nullptr) return;
     std::exchange(counters, nullptr)->End(failed ? absl::StatusCode::kOk : code);
-    if (watched != nullptr) watched->call.code = code;
+    if (watched != nullptr && code != absl::StatusCode::kOk) watched->call.code = code;
   }
   void Tell(Duration took) {
     if (watched == nullptr) return;

@@ -508,7 +508,7 @@ class Session {
   const HandlerEntry* FindHandler(const Message& message);
   bool HasLeft(const ClientMux& mux);
   bool EndRunning(const InboundRequest& request, RunningRequest* running, absl::StatusCode code,
-                  size_t payload = 0);
+                  BytesView payload = {}, size_t attached = 0);
   // Where a call of ours, or of a handler of ours, is counted from now on.
   CountedCall BeginCalled(uint16_t handler, const SubrouteId* subroute, size_t payload,
                           const TraceContext& trace);

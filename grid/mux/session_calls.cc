@@ -138,6 +138,7 @@ absl::StatusOr<uint64_t> Session::StartCall(const CallArgs& args, PendingCall* c
   }
   CountedCall counted =
       BeginCalled(args.handler, args.subroute, args.payload.size() + attached, args.meta.trace);
+  counted.Inspect(CountedCall::Bytes::kOfRequest, args.payload.view());
   if (!allowed.ok()) {
     counted.Refuse(allowed.code());
     return allowed;
@@ -260,6 +261,7 @@ void Session::OnResponse(const Message& message) {
         mux, RemoteError(AsText(message.payload), absl::StatusCode::kUnknown, Delivery::kExecuted));
   }
   mux->counted.AddBytes(CountedCall::Bytes::kOfResponse, BytesIn(message));
+  mux->counted.Inspect(CountedCall::Bytes::kOfResponse, message.payload);
   mux->counted.End(absl::StatusCode::kOk, now_);
   host_.OnReply(ForgetCall(mux, Delivery::kExecuted), message.payload);
 }
@@ -302,6 +304,7 @@ void Session::OnDisconnectClientMux(const Message& message) {
 void Session::RefuseUnknownHandler(const Message& request) {
   counters_.Count(Drop::kUnknownHandler);
   // It gets no counters, because a peer could name 65,535 ids.
+  if (config_.calls != nullptr) config_.calls->AddUnknown(request.handler);
   if (config_.calls != nullptr && config_.calls->watch().active()) {
     config_.calls->watch().Report({.served = true,
                                    .peer = config_.peer,
@@ -388,6 +391,7 @@ void Session::OnRequest(const Message& message, const HandlerEntry* entry) {
                          .entry = entry};
   if (inbound_.has_fields && !TakeMeta(message, &request.meta)) return;
   CountedCall counted = BeginServed(*entry, BytesIn(message), request.meta);
+  counted.Inspect(CountedCall::Bytes::kOfRequest, message.payload);
   request.counted = &counted;
   RunningRequest* running = nullptr;
   switch (host_.OnRequest(*entry, request, &running)) {
@@ -433,7 +437,7 @@ void Session::Answer(const InboundRequest& request, RunningRequest* running, Pay
     return AnswerError(request, running, ResponseLimitError(config_.max_output_bytes), now);
   }
   now_ = now;
-  if (!EndRunning(request, running, absl::StatusCode::kOk, payload.size() + attached)) return;
+  if (!EndRunning(request, running, absl::StatusCode::kOk, payload.view(), attached)) return;
   Message message{
       .mux_id = request.mux_id, .seq = request.seq, .op = Op::kResponse, .flags = kFlagEof};
   if (payload.size() == 0 && !IsNil(payload.view())) message.flags |= kFlagPayloadIsZero;
@@ -486,7 +490,7 @@ void Session::Deny(const InboundRequest& request, const absl::Status& why) {
 
 // False when nobody waits for the answer any more.
 bool Session::EndRunning(const InboundRequest& request, RunningRequest* running,
-                         absl::StatusCode code, size_t payload) {
+                         absl::StatusCode code, BytesView payload, size_t attached) {
   // Drop an error that the handler returns after the deadline of its nested calls. The error may be
   // the timeout of a nested call, whose outcome is unknown, but a response would count as executed.
   // The caller times out instead, which reports an unknown outcome.
@@ -514,7 +518,8 @@ bool Session::EndRunning(const InboundRequest& request, RunningRequest* running,
   }
   CountedCall* const counted = running != nullptr ? &pending : request.counted;
   if (counted == nullptr) return waits;
-  if (waits) counted->AddBytes(CountedCall::Bytes::kOfResponse, payload);
+  if (waits) counted->AddBytes(CountedCall::Bytes::kOfResponse, payload.size() + attached);
+  counted->Inspect(CountedCall::Bytes::kOfResponse, payload);
   running != nullptr ? counted->End(code, now_) : counted->EndUntimed(code);
   return waits;
 }

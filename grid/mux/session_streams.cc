@@ -67,6 +67,7 @@ absl::StatusOr<StreamMux*> Session::OpenStream(const StreamArgs& args, StreamSin
       extended ? BlockBytes(args.meta) : 0, args.priority, args.deadline);
   CountedCall counted =
       BeginCalled(args.handler, args.subroute, args.initial.size(), args.meta.trace);
+  counted.Inspect(CountedCall::Bytes::kOfRequest, args.initial);
   if (!allowed.ok()) {
     counted.Refuse(allowed.code());
     return allowed;
@@ -147,6 +148,7 @@ void Session::OnConnectMux(const Message& message) {
   StreamMux* mux = server->stream.get();
   mux->unread.route = entry;
   mux->counted = BeginServed(*entry, message.payload.size(), meta);
+  mux->counted.Inspect(CountedCall::Bytes::kOfRequest, message.payload);
   if (mux->counted.counters != nullptr) mux->counted.counters->set_stream();
   mux->next_send = 0;
   mux->next_receive = 1;
@@ -286,6 +288,8 @@ void Session::OnStreamData(const Message& message, StreamMux* mux) {
     if (!CheckCredit(mux)) return;
     mux->receive.Receive(BytesIn(message));
     mux->CountReceived(BytesIn(message));
+    if (mux->side == StreamMux::Side::kCaller)
+      mux->counted.Inspect(CountedCall::Bytes::kOfResponse, message.payload);
     HoldUnread(mux, BytesIn(message));
     const uint64_t id = mux->id;
     mux->sink->OnData(message.payload);
@@ -333,6 +337,7 @@ Session::SendResult Session::Send(StreamMux* mux, PayloadRef payload,
   mux->send.Use(size);
   mux->CountSent(payload.size() + attached);
   const bool caller = mux->side == StreamMux::Side::kCaller;
+  if (!caller) mux->counted.Inspect(CountedCall::Bytes::kOfResponse, payload.view());
   const Op op = caller ? Op::kMuxClientMsg : Op::kMuxServerMsg;
   const uint8_t flags = payload.size() == 0 ? kFlagPayloadIsZero : 0;
   if (credits && mux->receive.GrantRides() && !mux->received_eof) {

@@ -2,22 +2,24 @@
 "use strict";
 
 let targetsShown = false;
+let gone = null;  // the chosen member, while the page says that it has gone
 
 const tokenHint = what => `${what} needs ${cluster.operable ? "the admin token; enter it under Administration" : "an admin token, and this node has no --admin-token-file"}.`;
 
 function tell(tone, text) {
+  gone = null;
   $("said").className = tone;
   update($("said"), text);
 }
 
-// Shows the member's response, and returns whether it has made the change.
+// Shows the member's response.
 async function operate(member, what, argument = "") {
   tell("soft", "sending …");
   // The node waits up to 60 s for another member.
-  const {status, text, error} = await request("operate", 70, {method: "POST", headers: authorization(), body: JSON.stringify({member, what, argument})});
-  tell(error ? "bad tone" : "good tone", `${host(member)}: ${error ?? text}`);
+  const {status, text, error, lost} = await request("operate", 70, {method: "POST", headers: authorization(), body: JSON.stringify({member, what, argument})});
+  const from = lost ? `${host(cluster.local)}, which serves this page` : host(member);
+  tell(error ? "bad tone" : "good tone", `${from}: ${error ?? text}`);
   if (status === 403) lock();
-  return !error;
 }
 
 function lock() {
@@ -29,8 +31,9 @@ function lock() {
 }
 
 async function stopActor({member, name}) {
-  if (!confirm(`Stop ${name} at ${host(member)}? It handles its queued messages first.`)) return;
-  if (await operate(member, "stop", name)) refreshNames();
+  if (!confirm(`Stop ${name} at ${host(member)}? It has 30 s for its queued messages. Then it is killed, and the rest are dropped.`)) return;
+  await operate(member, "stop", name);
+  refreshNames();
 }
 
 // The first choice is this node. If the chosen member goes, the choice is cleared, and never replaced.
@@ -41,7 +44,11 @@ function showAdministration() {
   update($("target"), make("option", {value: ""}, "choose a member …"),
     ...members.map(({name}) => make("option", {value: name, "data-key": name}, host(name))));
   if ($("target").value !== (target?.name ?? "")) $("target").value = target?.name ?? "";
-  if (wanted && !target && token) tell("warn tone", `${host(wanted)} has gone, so no member is chosen`);
+  if (wanted && !target && token) {
+    tell("warn tone", `${host(wanted)} has gone, so no member is chosen`);
+    gone = wanted;
+  }
+  if (gone && (target || members.some(({name}) => name === gone))) tell("", "");
   update($("logs"), target && `log level: ${target.log_level ?? "unknown"}`);
   update($("hint"), tokenHint("Stopping an actor"));
   $("operate").hidden = !cluster.operable && !guarded;

@@ -5,6 +5,7 @@
 
 let source = null;  // aborts the watch; null while there is none
 let seen = [], numbered = 0, missed = 0, unwatched = "";
+let redraw = null, redrawPause = 0;  // the timer of showCallsSoon, and its time in ms
 
 function showCalls() {
   const wanted = $("text").value.trim();
@@ -24,7 +25,18 @@ function showCalls() {
     cell("wide soft", time(call.queued_us)),
     cell("wide soft", bytes(call.request_bytes)),
     cell("wide soft", bytes(call.response_bytes)),
-    cell(call.status === "OK" ? "left" : "left bad tone", call.status)])));
+    cell(call.status === "OK" ? "left status" : "left status bad tone", call.status)])));
+}
+
+// Draws in at most a fifth of the time, because a slow browser would fall behind the events.
+function showCallsSoon() {
+  redraw ??= setTimeout(() => {
+    const began = performance.now();
+    redraw = null;
+    showCalls();
+    $("calls").getBoundingClientRect();  // includes the layout
+    redrawPause = Math.max(250, 4 * (performance.now() - began));
+  }, redrawPause);
 }
 
 // Reads the events with fetch, because an EventSource can't send the admin token.
@@ -38,11 +50,11 @@ async function readCalls(url, signal) {
     const events = (rest + part.value).split("\n\n");
     rest = events.pop();
     for (const event of events.filter(text => text.startsWith("data: "))) {
-      const {calls, missed: more, problems} = JSON.parse(event.slice("data: ".length));
-      unwatched = problems.at(-1) ?? unwatched;
+      const {calls, missed: more, unwatched: problems} = JSON.parse(event.slice("data: ".length));
+      if (problems) unwatched = clauses(problems[0], problems.length > 1 && `${counted(problems.length - 1, "more member")} not watched`);
       seen = [...calls.map(call => ({...call, key: ++numbered})).reverse(), ...seen].slice(0, 1000);
       missed += more;
-      showCalls();
+      showCallsSoon();
     }
   }
 }

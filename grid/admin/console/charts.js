@@ -72,13 +72,12 @@ function showCharts() {
   const handlers = reports.flatMap(report => report.served).filter(handler => !isUpkeep(handler));
   const rejected = sum(reports, report => total(report.rejected));
   const rate = of => reports.length ? (sum(handlers, of) + rejected) / seconds : null;
-  const older = reports.filter(report => !report.rejected).map(report => report.member);
   showRate("rate", $("rates"), over("calls", add), partial, "var(--accent)", {
     value: rate(handler => handler.calls), caveat: missing,
     note: reports.length ? `${number(sum(handlers, handler => handler.running))} in flight` : ""});
-  showRate("failed", $("failures"), over("errors", add), partial.map(lacks => lacks || older.length > 0), "var(--bad)", {
+  showRate("failed", $("failures"), over("errors", add), partial, "var(--bad)", {
     value: rate(handler => total(handler.errors)), note: rejected ? `${number(rejected / seconds)} rejected` : "",
-    caveat: clauses(missing, older.length && `without the rejected calls of ${someMembers(older)} (older release)`)});
+    caveat: missing});
 
   const p99 = over("p99_us", most), p50 = over("median_us", most), at = pointedIn($("times"), partial);
   plot($("times"), [{values: p99, colour: "var(--second)", area: true}, {values: p50, colour: "var(--accent)"}], partial, estimate);

@@ -12,11 +12,17 @@ function sortBy(key) {
   showHandlers();
 }
 
+// The ids that callers have last asked for in vain.
+function unknownHandlers() {
+  const ids = [...new Set(reportsInScope().flatMap(report => report.unknown_handlers))].sort((a, b) => a - b);
+  return ids.slice(0, 10).join(", ") + (ids.length > 10 ? " …" : "");
+}
+
 // One row for each handler, and one for each reason for which calls were rejected before any handler.
 function mergedHandlers(side) {
   const merged = new Map(), {seconds} = cluster;
   const rowOf = (key, handler, label) => {
-    if (!merged.has(key)) merged.set(key, {key, handler, label, calls: 0, errors: 0, running: 0, in: 0, out: 0, durations: [], waits: []});
+    if (!merged.has(key)) merged.set(key, {key, handler, label, calls: 0, errors: 0, total: 0, running: 0, in: 0, out: 0, durations: [], waits: []});
     return merged.get(key);
   };
   for (const report of reportsInScope()) {
@@ -26,6 +32,7 @@ function mergedHandlers(side) {
       const one = rowOf(titleOf(of), of.handler, of.label);
       one.calls += of.calls / seconds;
       one.errors += total(of.errors) / seconds;
+      one.total += total(of.total_errors);
       one.running += of.running;
       // The duration of a stream is the time for which it was open, and no latency.
       if (!of.stream) one.durations.push(durationsOf(of));
@@ -33,10 +40,11 @@ function mergedHandlers(side) {
       one.in += (side === "served" ? of.request_bytes : of.response_bytes) / seconds;
       one.out += (side === "served" ? of.response_bytes : of.request_bytes) / seconds;
     }
-    for (const [reason, count] of Object.entries(report.rejected ?? {})) {
+    for (const [reason, count] of Object.entries(report.total_rejected ?? {})) {
       if (side !== "served" || !count) continue;
-      const one = rowOf(`rejected: ${reason}`, 0);
-      one.errors = one.calls += count / seconds;
+      const one = rowOf(`rejected: ${reason}`, 0, reason === "unknown-handler" ? unknownHandlers() : undefined);
+      one.errors = one.calls += (report.rejected?.[reason] ?? 0) / seconds;
+      one.total += count;
     }
   }
   const most = (list, which) => percentileOf(slowestOf(list, which), which);
@@ -51,7 +59,7 @@ function latencyCell(list, which, look, ...more) {
 
 function showHandlers() {
   const list = mergedHandlers($("side").value).sort((a, b) =>
-    (order.down ? -1 : 1) * (a[order.key] - b[order.key]) || b.p99 - a.p99 || b.calls - a.calls || a.handler - b.handler);
+    (order.down ? -1 : 1) * (a[order.key] - b[order.key]) || b.total - a.total || b.p99 - a.p99 || b.calls - a.calls || a.handler - b.handler);
   const slowest = list.reduce((most, one) => Math.max(most, one.p99), 1), missing = missingNote();
   const direction = order.down ? "descending" : "ascending";
   update($("silent"), clauses(missing, list.length > MOST_ROWS && `${MOST_ROWS} of ${exact(list.length)} shown`));
@@ -61,7 +69,8 @@ function showHandlers() {
     ...list.slice(0, MOST_ROWS).map(one => row(one.key, [
       wraps(one.key, one.label && soft(` ${one.label}`)),
       number(one.calls),
-      make("td", {class: one.errors > 0 && "bad tone"}, number(one.errors)),
+      make("td", {class: one.errors > 0 && "bad tone"}, number(one.errors),
+        make("small", {class: "soft age", title: "since the members' start"}, one.total ? `${number(one.total)} in all` : "")),
       number(one.running),
       latencyCell(one.durations, "p50", "wide"),
       latencyCell(one.durations, "p99", "bar", make("i", {style: `width:${(one.p99 / slowest * 56).toFixed(0)}px`})),

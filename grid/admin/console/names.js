@@ -63,7 +63,7 @@ function showNames() {
   update($("unnamed"), namesError);
   update($("held"), names && namesSummary());
   if (!names?.names.length) {
-    return update($("names"), names && make("div", {class: "none"}, names.search ? "No name matches." : "No names are registered."));
+    return showTree(names && make("div", {class: "none"}, names.search ? "No name matches." : "No names are registered."));
   }
   for (const {member, error, kinds} of cluster.reports) {
     if (!error || kinds.length) kindsAt.set(member, new Set(kinds.map(kind => kind.path)));
@@ -88,7 +88,17 @@ function showNames() {
       make("summary", {onclick: toggle}, segment, soft(` ${cutAt.startsWith(own) ? "≥ " : ""}${exact(below.count)}`)),
       ...(open ? contents(below, own) : []));
   }), ...part.leaves.map(leaf)];
-  update($("names"), ...contents(treeOf(names.names), ""));
+  showTree(...contents(treeOf(names.names), ""));
+}
+
+// Moves the focus to the next row if its own goes, so that the keyboard does not start again at the top.
+function showTree(...children) {
+  const stops = () => [...$("names").querySelectorAll("summary, button")].filter(stop => stop.checkVisibility());
+  const before = stops(), focused = document.activeElement, at = before.indexOf(focused);
+  update($("names"), ...children);
+  if (at < 0 || focused.isConnected) return;
+  const stays = stop => stop.isConnected;
+  (before.slice(at).find(stays) ?? before.findLast(stays) ?? $("search")).focus();
 }
 
 $("search").oninput = () => refreshNames({reuse: true});

@@ -30,7 +30,7 @@ function accept(response) {
 
 // Of a member or a handler: those of the last period in which calls have ended.
 const durationsOf = of => of.last_duration_us ?? of.duration_us;
-const titleOf = of => of.kind ? `${of.kind} ${of.message_type}` : words(of.handler, of.name, of.subroute);
+const titleOf = of => of.kind ? `${of.kind} ${of.message_type}` : words(of.handler, of.name, of.subroute, of.actor, of.actor && of.message_type);
 const ageOf = durations => durations?.age_seconds ? `${since(durations.age_seconds)} ago` : "";
 const slowestOf = (list, which) =>
   list.reduce((most, one) => percentileOf(one, which) > percentileOf(most, which) ? one : most, undefined);
@@ -41,15 +41,16 @@ const authorization = () => ({Authorization: `Bearer ${String.fromCharCode(...ne
 // mounted the pages.
 const pageHeaders = () => guarded && token ? authorization() : {};
 
-// Returns {status, text}, or {status, error} with a text for the operator. It never throws.
+// Returns {status, text}, or {status, error} with a text for the operator, and `lost` if the node has not
+// responded. It never throws.
 async function request(url, seconds, options) {
   try {
     const response = await fetch(url, {...options, signal: AbortSignal.timeout(seconds * 1000)});
     const {status, ok, headers} = response, text = (await response.text()).trim();
     // A page of HTML comes from a proxy or a login, and not from the node.
-    if (headers.get("Content-Type")?.includes("html")) return {status, error: `no response from the node (HTTP status ${status})`};
+    if (headers.get("Content-Type")?.includes("html")) return {status, lost: true, error: `no response from the node (HTTP status ${status})`};
     return ok ? {status, text} : {status, error: text || `HTTP status ${status}`};
   } catch {
-    return {status: 0, error: "no response from the node"};
+    return {status: 0, lost: true, error: "no response from the node"};
   }
 }

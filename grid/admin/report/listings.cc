@@ -71,6 +71,9 @@ std::string CallLine(const internal::TracedCall& call) {
   std::string line = absl::StrFormat("%s  %d", TimeOfDay(call.ended_ns), call.handler);
   if (!call.name.empty()) absl::StrAppend(&line, " ", internal::Quoted(call.name));
   if (!call.subroute.empty()) absl::StrAppend(&line, " ", internal::Quoted(call.subroute));
+  if (!call.actor.empty())
+    absl::StrAppend(&line, " ", internal::Quoted(call.actor), " ",
+                    internal::Quoted(call.message_type));
   absl::StrAppend(&line, "  ", internal::Quoted(call.member), call.served ? " < " : " > ",
                   internal::Quoted(call.peer), "  ",
                   ShortTime(std::chrono::nanoseconds(call.took_ns)));
@@ -96,7 +99,9 @@ json::object CallJson(const internal::TracedCall& call) {
           {"request_bytes", call.request_bytes},
           {"response_bytes", call.response_bytes},
           {"trace", call.trace},
-          {"name", call.name}};
+          {"name", call.name},
+          {"actor", call.actor},
+          {"message_type", call.message_type}};
 }
 
 bool IsHiddenAttribute(const std::string& key) { return Hidden(key) || key == Member::kUrl; }

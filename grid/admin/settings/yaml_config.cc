@@ -88,7 +88,8 @@ std::string ProblemWith(const CLI::Option& option, std::string value) {
   }
 }
 
-// A value that may be any text gets no other error for these.
+// Finds quotes that an editor has replaced. YAML takes them for a part of the value, so a setting of free
+// text would accept them.
 bool BeginsWithTypographicQuote(std::string_view text) {
   return std::ranges::any_of(std::array{"“", "”", "„", "‘", "’", "‚", "«", "»"},
                              [&](const char* quote) { return text.starts_with(quote); });

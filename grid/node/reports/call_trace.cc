@@ -15,6 +15,8 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
+#include "grid/actor/actor_limits.h"
+#include "grid/actor/internal/send/actor_protocol.h"
 #include "grid/base/error_kind.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "handlers/internal/interceptor_chain.h"
@@ -28,6 +30,22 @@ constexpr std::chrono::milliseconds kTracePause{100};
 constexpr size_t kMostWaiting = 2'000;
 constexpr int kRoundsToFollow =
     10;  // of kTracePause, until members are looked for that are not followed
+
+// Reads the actor, the type and the outcome of a message, because its call is OK even if the actor fails.
+void InspectDelivery(EndedCall& call, bool is_request, BytesView payload) {
+  const bool to_many = call.handler == kActorDeliverMany.value();
+  if (!to_many && call.handler != kActorDeliver.value()) return;
+  if (!is_request) {
+    const size_t index = to_many ? std::min(kIndexBytes, payload.size()) : 0;
+    if (call.code == absl::StatusCode::kOk) call.code = ErrorCodeIn(payload.subspan(index));
+    return;
+  }
+  const absl::StatusOr<ArrivedDelivery> arrived =
+      DecodeDelivery(payload, ActorLimits().max_targets);
+  if (!arrived.ok()) return;
+  call.actor = arrived->header.targets[0].name.substr(0, Path::kMaxBytes);
+  call.message_type = AsText(payload.subspan(arrived->type_offset, arrived->header.type_bytes));
+}
 
 // What one watcher is to get. Any thread.
 class Feed {
@@ -61,7 +79,9 @@ class Feed {
          .trace = call.trace.ToString(),
          .name = call.name,
          .address = call.address,
-         .span = call.span});
+         .span = call.span,
+         .actor = call.actor,
+         .message_type = call.message_type});
   }
   // Of another member.
   void Add(TracedCalls more) {
@@ -75,6 +95,10 @@ class Feed {
   void AddProblem(std::string problem) {
     std::lock_guard lock(mutex_);
     waiting_.problems.push_back(std::move(problem));
+  }
+  void SetUnwatched(std::vector<std::string> problems) {
+    std::lock_guard lock(mutex_);
+    waiting_.unwatched = std::move(problems);
   }
   TracedCalls Take() {
     std::lock_guard lock(mutex_);
@@ -123,6 +147,7 @@ class Others : public std::enable_shared_from_this<Others> {
   Others(Manager& manager, TraceQuestion question, std::shared_ptr<Feed> feed)
       : manager_(manager), question_(std::move(question)), feed_(std::move(feed)) {
     question_.of_all = false;
+    question_.confirm = true;
   }
 
   // Follows those that are not followed: at first all, later who has joined or started anew.
@@ -156,7 +181,7 @@ class Others : public std::enable_shared_from_this<Others> {
   static asio::awaitable<void> Read(std::shared_ptr<Others> self, std::string name, Other& other) {
     const std::shared_ptr<Calls> calls = other.calls;
     absl::Status ended = co_await calls->Results([&](TracedCalls& more) {
-      other.problem.clear();
+      self->Explain(name, other, "");
       self->feed_->Add(std::move(more));
       return absl::OkStatus();
     });
@@ -167,11 +192,16 @@ class Others : public std::enable_shared_from_this<Others> {
   std::string TextOf(const absl::Status& error) const {
     return question_.is_public ? ErrorKind(error) : std::string(error.message());
   }
-  // Once, however often it is tried again.
+  // Reports a problem once, however often it is tried again. Empty: the problem is over.
   void Explain(const std::string& name, Other& other, absl::string_view problem) {
     if (other.problem == problem) return;
     other.problem = std::string(problem);
-    feed_->AddProblem(absl::StrCat(name, ": ", problem));
+    if (!problem.empty()) feed_->AddProblem(absl::StrCat(name, ": ", problem));
+    std::vector<std::string> all;
+    for (const auto& [member, one] : others_) {
+      if (!one.problem.empty()) all.push_back(absl::StrCat(member, ": ", one.problem));
+    }
+    feed_->SetUnwatched(std::move(all));
   }
 
   Manager& manager_;
@@ -199,6 +229,9 @@ asio::awaitable<absl::Status> Serve(Manager& manager, const TraceQuestion& quest
   if (absl::Status allowed = CheckMayTrace(manager, context); !allowed.ok()) co_return allowed;
   auto trace = CallTrace::Begin(manager, question, co_await asio::this_coro::executor);
   absl::Status status = trace.status();
+  // Confirm the trace at once, because a member without calls would still look unreachable.
+  const TracedCalls none;
+  if (status.ok() && question.confirm) status = co_await stream.Write(none);
   while (status.ok() && !context.cancelled() && !context.draining()) {
     const TracedCalls ended = co_await trace->Next();
     if (ended.calls.empty() && ended.problems.empty() && ended.missed == 0) continue;
@@ -253,6 +286,7 @@ absl::StatusOr<CallTrace> CallTrace::Begin(Manager& manager, TraceQuestion quest
   if (calls == nullptr) {
     return absl::FailedPreconditionError("ManagerOptions::count_calls is off");
   }
+  calls->watch().SetInspector(&InspectDelivery);
   return CallTrace(
       std::make_unique<Watching>(manager, calls->watch(), std::move(question), strand));
 }

@@ -11,6 +11,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -34,9 +35,10 @@ struct TraceQuestion {
   uint64_t most = 2'000;     // calls that wait for the reader; more are missed
   // They become spans. A call that has a trace is then chosen by its sampled flag, not by `one_of`.
   bool spans = false;
+  bool confirm = false;    // the first message is empty; release 0.12.0 ignores this field
   bool is_public = false;  // the problems have only the kinds of errors; not sent
   MSGPACK_DEFINE_MAP(of_all, handler, peer, only_errors, slower_than_us, larger_than, one_of, most,
-                     spans);
+                     spans, confirm);
 };
 
 struct TracedCall {
@@ -53,14 +55,18 @@ struct TracedCall {
   std::string name = {};     // of the handler, if it has one
   std::string address = {};  // of the peer's socket, "10.0.0.1:4711"; empty: unknown
   uint64_t span = 0;         // the id that nested calls have as their parent; 0: any may be chosen
+  std::string actor = {}, message_type = {};  // of a message; the first actor if it has several
   MSGPACK_DEFINE_MAP(member, served, peer, handler, subroute, status, ended_ns, took_ns, queued_ns,
-                     request_bytes, response_bytes, trace, name, address, span);
+                     request_bytes, response_bytes, trace, name, address, span, actor,
+                     message_type);
 };
 
 struct TracedCalls {
   std::vector<TracedCall> calls = {};
   uint64_t missed = 0;
   std::vector<std::string> problems = {};  // members that can't be watched, and why
+  // All problems that hold now, if that has changed. Not sent.
+  std::optional<std::vector<std::string>> unwatched = {};
   MSGPACK_DEFINE_MAP(calls, missed, problems);
 };
 

@@ -46,7 +46,7 @@ struct ClusterReport {
 struct HearTopic {
   std::string path = {};
   bool confirm = false;  // an empty first message says that the publishers know of the listener
-  // A slow reader delays the publishers, and misses nothing. Release 0.11.0 ignores this field.
+  // A slow reader delays the publishers, and misses nothing.
   bool lossless = false;
   bool gaps = false;  // asks for HeardMessage::gap; release 0.12.0 ignores this field
   MSGPACK_DEFINE_MAP(path, confirm, lossless, gaps);

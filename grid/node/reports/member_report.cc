@@ -216,6 +216,8 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
   if (absl::IsPermissionDenied(
           RefusedWrites::OfProcess().Error(CoreAccess::Of(manager)->context().clock->Now())))
     report.program.warnings.emplace_back("may not write a key in etcd; its log names the key");
+  if (const HandlerCalls* const calls = CoreAccess::Of(manager)->context().calls.get())
+    report.unknown_handlers.assign_range(calls->Unknown());
   for (const HandlerStats& of : stats.served) report.served.push_back(ToReport(of));
   for (const HandlerStats& of : stats.called) report.called.push_back(ToReport(of));
   for (const auto& [host, link] : stats.peers) {

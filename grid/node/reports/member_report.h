@@ -86,7 +86,7 @@ struct DirectoryReport {
   std::map<std::string, std::string> settings = {};  // ComparedSettings
   std::optional<PublicTexts> public_texts = {};      // none without a DirectoryReporter
   std::map<std::string, int64_t> departed_ms = {};   // GossipMembership::Departed
-  std::map<std::string, std::string> newer_settings = {};  // see TakeNewerSettings
+  std::map<std::string, std::string> newer_settings = {};  // `rules`, as release 0.12.0 sends it
   MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers,
                      discovery, limits, wait_seconds, successors, absent, etcd_problem, settings,
                      public_texts, departed_ms, newer_settings);
@@ -99,7 +99,7 @@ struct ProgramReport {
   std::map<std::string, std::string> metrics = {};  // series and values, as /metrics writes them
   uint64_t more_metrics = 0;                        // series that were left out
   std::vector<std::string> warnings = {};           // as `problems`
-  std::string log_level = {};  // empty if it is fixed; missing in release 0.11 and earlier
+  std::string log_level = {};                       // empty if it is fixed
   MSGPACK_DEFINE_MAP(name, version, ready, problems, metrics, more_metrics, warnings, log_level);
 };
 // As StuckHandlers.
@@ -125,7 +125,8 @@ struct ReportedCalls {
   uint64_t more = 0, silent_io_threads = 0;
   MSGPACK_DEFINE_MAP(oldest, more, silent_io_threads);
 };
-// The MemberReport::error of a peer that responds, but has no handler for reports.
+// The MemberReport::error of a peer that responds, but has no handler for reports. Release 0.12.0
+// compares this text, so tools replace it when they show it.
 inline constexpr char kServesNoReports[] = "runs an older release that does not count calls";
 struct MemberReport {
   std::string member = {};
@@ -148,15 +149,15 @@ struct MemberReport {
   uint64_t blocked_io_threads = 0;
   std::map<std::string, uint64_t> stuck_actors = {};  // as ActorStats::stuck_by_name
   uint64_t more_stuck_actors = 0;
-  // The following are missing in release 0.11 and earlier.
   // Calls that were rejected before a row of `served` counted them, by reason.
   std::optional<std::map<std::string, uint64_t>> rejected = {};
+  std::vector<uint16_t> unknown_handlers = {};  // as HandlerCalls::Unknown
   bool saturated = false;       // the last of `setting_problems` is about a saturated I/O thread
   std::string error_kind = {};  // of `error`, set by the member that has asked; not sent
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
                      directory, certificate_days, certificate_warning_days, setting_problems,
                      cluster, program, stuck, more_stuck, in_flight, denied, blocked_io_threads,
-                     stuck_actors, more_stuck_actors, rejected, saturated);
+                     stuck_actors, more_stuck_actors, rejected, unknown_handlers, saturated);
 };
 
 struct ReportsQuestion {

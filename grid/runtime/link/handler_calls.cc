@@ -55,6 +55,13 @@ void HandlerCalls::Retire(const HandlerEntry& entry, CallLedger& ledger) {
   AddCallStats(*counters, &sum);
 }
 
+std::set<uint16_t> HandlerCalls::Unknown() const {
+  std::set<uint16_t> unknown;
+  for (size_t i = 0; i < loops_->size(); ++i)
+    unknown.insert_range(loops_->at(i).calls()->Unknown());
+  return unknown;
+}
+
 void HandlerCalls::AddTo(const WorkerPool& workers, ManagerStats* stats) const {
   Sums served, called;
   const auto add = [&](const CallCounters& counters) {

@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 
 #include "absl/base/thread_annotations.h"
@@ -40,6 +41,8 @@ class HandlerCalls {
   const CalledNames& names() const { return *names_; }
   CallWatch& watch() const { return *watch_; }
   void AddTo(const WorkerPool& workers, ManagerStats* stats) const;
+  // The last few handlers on each I/O thread that peers have called in vain.
+  std::set<uint16_t> Unknown() const;
 
  private:
   const std::shared_ptr<CalledNames> names_ = std::make_shared<CalledNames>();

@@ -135,7 +135,7 @@ class StreamEnd final : public StreamBackend,
   // Caller's end, at most once. It also reports what has happened already. Any thread.
   void Observe(std::shared_ptr<StreamObserver> observer);
   // Caller's end, at most once: calls `read` on the loop's thread once the handler has read all messages
-  // up to the half-close. A peer of release 0.11 does not report that. Any thread.
+  // up to the half-close. MinIO does not report that. Any thread.
   void AfterInputIsRead(absl::AnyInvocable<void()> read);
   // Caller's end: whether the session has got all messages and the half-close. Any thread.
   bool half_closed() const { return half_closed_.load(std::memory_order_acquire); }

@@ -10,6 +10,7 @@
 #include "grid/admin.h"
 #include "grid/node.h"
 #include "handlers/single_handler.h"
+#include "tests/live/etcd_process.h"
 #include "tests/live/programs/browser.h"
 #include "tests/live/tools_fixture.h"
 
@@ -88,18 +89,18 @@ class ConsoleTest : public ToolsTest {
   }
   Arguments NodeArguments() override {
     WriteFile(dir_.File("token"), "s\u00e9same\n");
-    return {"--local",
-            names_.node,
-            "--peer",
-            names_.dialler,
-            "--admin",
-            "127.0.0.1:" + PortOf(names_.other),
-            "--admin-token-file",
-            dir_.File("token")};
+    return Cluster(names_.dialler) + Arguments{"--local",
+                                               names_.node,
+                                               "--admin",
+                                               "127.0.0.1:" + PortOf(names_.other),
+                                               "--admin-token-file",
+                                               dir_.File("token")};
   }
+  // The flags by which a member finds the other one.
+  virtual Arguments Cluster(const std::string& peer) { return {"--peer", peer}; }
   void StartOther() {
-    other_ = StartNode({"--local", names_.dialler, "--peer", names_.node, "--kinds", "demo",
-                        "--register", "shop/till/1"});
+    other_ = StartNode(Cluster(names_.node) + Arguments{"--local", names_.dialler, "--kinds",
+                                                        "demo", "--register", "shop/till/1"});
   }
   std::string Url() const { return names_.other + "/console"; }
   bool Until(const std::string& condition) { return browser_.Until(condition, kLimit); }
@@ -118,6 +119,21 @@ class ConsoleTest : public ToolsTest {
   }
   void Unlock(const std::string& token) {
     browser_.Evaluate("$('token').value = '" + token + "'; $('unlock').requestSubmit()");
+  }
+  bool StartActor(const std::string& name) {
+    return WaitUntil([&] { return Gridctl({"start", name}).status == 0; });
+  }
+  // Waits for the actor's button, and presses it by keyboard. The page keeps its question in `asked`.
+  bool PressStop(const std::string& actor) {
+    const std::string button = "$('names').querySelector('[aria-label=\"Stop " + actor + "\"]')";
+    if (!Until(button)) return false;
+    browser_.Evaluate("window.confirm = text => window.asked = text; " + button + ".focus()");
+    browser_.Press(Browser::kEnter);
+    return true;
+  }
+  void EndOther() {
+    other_->Signal(SIGTERM);
+    other_->Wait(kLimit);
   }
 
   std::unique_ptr<Process> other_;
@@ -353,10 +369,6 @@ TEST_F(ConsoleTest, CountsRejectedCallsAsErrors) {
     return browser_.Evaluate("/[1-9]/.test($('failed').firstChild.data) && " +
                              RowWith("handlers", "rejected: unknown-handler") + " !== ''") == true;
   }));
-  // A member of release 0.11 does not report them.
-  EXPECT_TRUE(
-      Until("cluster.reports.forEach(report => delete report.rejected), show(), "
-            "/\u2265[^]*older release/.test($('failed').parentNode.innerText)"));
 }
 
 TEST_F(ConsoleTest, MarksSumsThatLackAMember) {
@@ -404,12 +416,12 @@ TEST_F(ConsoleTest, ChangesTheLogLevelOnlyAtTheButton_ByKeyboard) {
 TEST_F(ConsoleTest, ClearsTheChoiceOfAMemberThatHasGone) {
   ASSERT_TRUE(OpenUnlocked());
   browser_.Evaluate("$('target').value = '" + names_.dialler + "'");
-  other_->Signal(SIGTERM);
-  other_->Wait(kLimit);
-  ASSERT_TRUE(Until("$('target').value !== '" + names_.dialler + "'"));
+  EndOther();
+  ASSERT_TRUE(Says("has gone"));
   ASSERT_EQ(browser_.Evaluate("$('target').value"), "");
   StartOther();
   ASSERT_TRUE(Until("$('target').textContent.includes('" + AddressOf(names_.dialler) + "')"));
+  EXPECT_EQ(browser_.Evaluate("$('said').textContent"), "");
   browser_.Evaluate("window.confirm = () => true; $('drain').click()");
   EXPECT_TRUE(Says("choose a member first"));
 }
@@ -512,6 +524,159 @@ TEST_F(ConsoleTest, ChangesAnotherMember_OnlyWithTheToken) {
 }
 
 // Four members without a directory; the first serves the page.
+TEST_F(ConsoleTest, ListsAndStopsActors_AfterItsOwnMemberWasDrained) {
+  ASSERT_TRUE(StartActor("demo/counter/1"));
+  ASSERT_TRUE(OpenUnlocked());
+  browser_.Evaluate("window.confirm = () => true; $('drain').click()");
+  ASSERT_TRUE(Says("is draining"));
+  ASSERT_TRUE(WaitUntil([&] { return Http(names_.other, "GET", "/readyz").contains(" 503 "); }));
+  browser_.Evaluate("$('search').focus()");
+  browser_.Type("counter");
+  ASSERT_TRUE(Shows("held", "1 of "));
+  ASSERT_TRUE(PressStop("demo/counter/1"));
+  EXPECT_TRUE(Shows("names", "No name matches"));
+  EXPECT_EQ(browser_.Evaluate("$('unnamed').textContent"), "");
+}
+
+TEST_F(ConsoleTest, TracesAnActorsFailure_WithTheActor) {
+  ASSERT_TRUE(StartActor("demo/crasher/1"));
+  browser_.Open(Url());
+  ASSERT_TRUE(Shows("names", "crasher"));
+  browser_.Evaluate("$('errors').checked = true; watch(true)");
+  Process trace({kGridctl, "trace", "--errors", "--remote", names_.dialler});
+  EXPECT_TRUE(WaitUntil([&] {
+    EXPECT_EQ(Gridctl({"ask", "demo/crasher/1", "1"}).status, 0);
+    EXPECT_NE(Gridctl({"ask", "demo/crasher/1", "crash"}).status, 0);
+    return browser_.Evaluate(RowWith("calls", "231 demo/crasher/1 demo.message")) != "" &&
+           trace.WaitForOutput("231 demo/crasher/1 demo.message", std::chrono::milliseconds(100));
+  }));
+  EXPECT_EQ(browser_.Evaluate("seen.some(call => call.status === 'OK')"), false);
+}
+
+TEST_F(ConsoleTest, WarnsOfTheLimitOfAStop_AndShowsAKillAsAFailure) {
+  ASSERT_TRUE(StartActor("demo/sleeper/7"));
+  const Arguments ask = {kGridctl,    "ask", "demo/sleeper/7", "200000",
+                         "--timeout", "4m",  "--remote",       names_.node};
+  const Process first(ask), second(ask);
+  ASSERT_TRUE(OpenUnlocked());
+  ASSERT_TRUE(Shows("mailboxes", "demo/sleeper/7"));
+  ASSERT_TRUE(PressStop("demo/sleeper/7"));
+  EXPECT_TRUE(Until("/30 s.*dropped/.test(window.asked)"));
+  ASSERT_TRUE(Says("killed"));
+  EXPECT_EQ(browser_.Evaluate("$('said').className"), "bad tone");
+  node_->Signal(SIGTERM);
+  EXPECT_EQ(node_->Wait(kLimit), 0);
+  EXPECT_THAT(node_->err(), HasSubstr(": failed: demo/sleeper/7 was killed"));
+}
+
+TEST_F(ConsoleTest, KeepsTheCountOfASingleError_AndNamesTheMissingHandler) {
+  ASSERT_TRUE(StartActor("demo/crasher/1"));
+  EXPECT_NE(Gridctl({"ask", "demo/crasher/1", "crash"}).status, 0);
+  EXPECT_NE(Gridctl({"call", "999"}).status, 0);
+  browser_.Open(Url());
+  ASSERT_TRUE(Until(RowWith("handlers", "demo/crasher")));
+  ASSERT_TRUE(AwaitUpdates(browser_));
+  EXPECT_TRUE(Until(RowWith("handlers", "unknown-handler 999") + ".includes('1 in all')"));
+  EXPECT_TRUE(Until(RowWith("handlers", "demo/crasher") + ".includes('1 in all')"));
+}
+
+TEST_F(ConsoleTest, SaysThatAMemberIsNotWatched_UntilItIsBack) {
+  browser_.Open(Url());
+  ASSERT_TRUE(Shows("verdict", "2 members"));
+  browser_.Evaluate("watch(true)");
+  other_->Signal(SIGKILL);
+  other_->Wait(kLimit);
+  ASSERT_TRUE(Shows("missed", AddressOf(names_.dialler)));
+  StartOther();
+  EXPECT_TRUE(Until("$('missed').textContent === ''"));
+}
+
+TEST_F(ConsoleTest, DrawsLiveCallsInAPartOfTheTime_HoweverSlowlyItDraws) {
+  const Process load(
+      {kGridctl, "bench", "--rate", "25", "--duration", "2m", "--remote", names_.node});
+  browser_.Open(Url());
+  ASSERT_TRUE(Shows("verdict", "2 members"));
+  browser_.Evaluate(R"js({
+    const drawCalls = showCalls;
+    [window.draws, window.began] = [0, Date.now()];
+    showCalls = () => {
+      ++draws;
+      for (const end = Date.now() + 150; Date.now() < end;);
+      drawCalls();
+    };
+    watch(true);
+  })js");
+  ASSERT_TRUE(Until("numbered > 125 && $('calls').rows.length > 50"));
+  EXPECT_LT(browser_.Evaluate("draws * 150 / (Date.now() - began)").to_number<double>(), 0.5);
+}
+
+TEST_F(ConsoleTest, CutsOffNoValue_InTheNarrowestWindow) {
+  const std::string actor = "demo/sleeper/an-actor-with-a-rather-long-name";
+  ASSERT_TRUE(StartActor(actor));
+  const Arguments ask = {kGridctl,    "ask", actor,      "200000",
+                         "--timeout", "4m",  "--remote", names_.node};
+  const Process first(ask), second(ask),
+      load({kGridctl, "bench", "--rate", "20", "--duration", "2m", "--remote", names_.node});
+  browser_.Open(Url(), {.width = 360});
+  ASSERT_TRUE(Shows("mailboxes", "sleeper"));
+  browser_.Evaluate("$('errors').checked = true; watch(true)");
+  ASSERT_TRUE(WaitUntil([&] {
+    Gridctl({"call", "999"});
+    return browser_.Evaluate(RowWith("calls", "UNIMPLEMENTED") + " && " +
+                             RowWith("handlers", "in all")) != "";
+  }));
+  browser_.SaveScreenshot(ProgramPath("../screenshots/console-360.png"));
+  EXPECT_EQ(
+      browser_.Evaluate("['members', 'handlers', 'calls', 'kinds', 'mailboxes'].filter(id => "
+                        "$(id).parentNode.scrollWidth > $(id).parentNode.clientWidth).join()"),
+      "");
+}
+
+TEST_F(ConsoleTest, MovesTheFocusToTheNextRow_AfterAStopByKeyboard) {
+  for (const char* actor : {"demo/counter/1", "demo/counter/2"}) ASSERT_TRUE(StartActor(actor));
+  ASSERT_TRUE(OpenUnlocked());
+  ASSERT_TRUE(PressStop("demo/counter/1"));
+  ASSERT_TRUE(Until("!names.names.some(({name}) => name === 'demo/counter/1')"));
+  EXPECT_EQ(browser_.Evaluate("document.activeElement.ariaLabel"), "Stop demo/counter/2");
+}
+
+TEST_F(ConsoleTest, BlamesItsOwnNode_IfThatIsDownDuringAnAction) {
+  ASSERT_TRUE(OpenUnlocked());
+  browser_.Evaluate("$('target').value = '" + names_.dialler + "'");
+  node_->Signal(SIGKILL);
+  node_->Wait(kLimit);
+  browser_.Evaluate("$('level').value = 'debug'; $('set').click()");
+  EXPECT_TRUE(Says(AddressOf(names_.node) + ", which serves this page: no response"));
+}
+
+// The members know each other only through etcd.
+class ConsoleOnEtcdTest : public ConsoleTest {
+ protected:
+  Arguments Cluster(const std::string&) override {
+    return {"--directory", "etcd://" + etcd_.address()};
+  }
+
+  EtcdProcess etcd_;
+};
+
+TEST_F(ConsoleOnEtcdTest, StopsAnActor_AndKeepsItsNamesWhileEtcdIsDown) {
+  const Arguments start = Arguments{kGridctl, "start", "demo/counter/1"} + Cluster("");
+  ASSERT_TRUE(WaitUntil([&] { return RunProgram(start).status == 0; }));
+  ASSERT_TRUE(OpenUnlocked());
+  const std::string sound =
+      "$('verdict').innerText.startsWith('2 members') && $('problems').hidden";
+  ASSERT_TRUE(Until(sound));
+  EXPECT_EQ(browser_.Evaluate("$('members').innerText.includes('leader')"), false);
+  ASSERT_TRUE(PressStop("demo/counter/1"));
+  ASSERT_TRUE(Until("!names.names.some(({name}) => name === 'demo/counter/1')"));
+  EXPECT_THAT(browser_.errors(), IsEmpty());
+  etcd_.Kill();
+  EXPECT_TRUE(Shows("problems", "etcd is unreachable"));
+  EXPECT_TRUE(Shows("names", "till"));
+  etcd_.Start();
+  EXPECT_TRUE(Until(sound));
+}
+
 class ConsoleWithoutDirectoryTest : public ToolsTest {
  protected:
   void SetUp() override {

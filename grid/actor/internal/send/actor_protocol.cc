@@ -415,6 +415,12 @@ LetterOutcome DecodeOutcome(BytesView bytes, BufferPool* pool) {
   return WithDelivery(std::move(status), static_cast<Delivery>(message.delivery), /*remote=*/true);
 }
 
+absl::StatusCode ErrorCodeIn(BytesView outcome) {
+  if (outcome.empty() || outcome[0] != kError) return absl::StatusCode::kOk;
+  const absl::Status error = DecodeOutcome(outcome).status();
+  return IsNoSuchTarget(error) || IsClosed(error) ? absl::StatusCode::kOk : error.code();
+}
+
 LetterOutcome DecodeOutcome(Buffer bytes) {
   if (!AnswerIn(bytes).has_value()) return DecodeOutcome(bytes.view());
   bytes.DropFront(1);

@@ -111,6 +111,9 @@ Buffer EncodeInPlace(Buffer answer);
 inline constexpr size_t kOutcomeHeadroom = 1;
 // The answer in an outcome, if it has one that is not nil.
 std::optional<BytesView> AnswerIn(BytesView outcome);
+// The code of the error in an outcome. kOk for any other bytes, and for an error that only sends the
+// caller back to the directory.
+absl::StatusCode ErrorCodeIn(BytesView outcome);
 // Errors are marked as remote. Bytes that are no outcome: kInvalidArgument, kMaybeExecuted.
 // The answer is copied into a block of `pool`, if there is one.
 LetterOutcome DecodeOutcome(BytesView bytes, BufferPool* pool = nullptr);

@@ -273,6 +273,18 @@ TEST(ActorProtocolTest, WhatIsNoOutcomeMayHaveRun) {
   }
 }
 
+TEST(ActorProtocolTest, ATraceShowsNoErrorForAStaleLocation) {
+  const auto code_of = [](const LetterOutcome& outcome) {
+    Buffer bytes;
+    EncodeOutcome(outcome, bytes);
+    return ErrorCodeIn(bytes.view());
+  };
+  EXPECT_EQ(code_of(absl::NotFoundError("no such cart")), absl::StatusCode::kNotFound);
+  EXPECT_EQ(code_of(NoSuchTargetError("shop/cart/1", 1, 0)), absl::StatusCode::kOk);
+  EXPECT_EQ(code_of(ClosedError("shop/cart/1")), absl::StatusCode::kOk);
+  EXPECT_EQ(code_of(Buffer()), absl::StatusCode::kOk);
+}
+
 TEST(ActorProtocolTest, AnIndexIsFourBytes) {
   Buffer bytes;
   EncodeIndex(0x01020304, bytes);
