@@ -35,7 +35,8 @@ bool IsDatetime(BytesView time) {
          seconds < kEndSecond;
 }
 
-// Passes a value that is no container, and returns the size of Python's object for it.
+// Skips the next value, which is neither an array nor a map. Returns the bytes that its Python object
+// would take.
 uint64_t PassScalar(internal::MsgpackReader& in, bool is_key) {
   const uint8_t* const begin = in.position();
   const uint8_t tag = *begin;

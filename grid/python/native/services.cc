@@ -14,7 +14,7 @@
 namespace grid::python {
 namespace {
 
-// HOST:PORT, or a list that ends so.
+// Whether `text` ends in a colon and a port and has no slash, as HOST:PORT or a list of them does.
 bool LooksLikeAddress(const std::string& text) {
   const size_t before_port = text.find_last_not_of("0123456789");
   return !text.contains('/') && before_port < text.size() - 1 && text[before_port] == ':';

@@ -216,7 +216,7 @@ std::pair<KindHandle, int64_t> NewKind(ReplyTo address, const NodeHandle& node,
                                                    unused->address(std::string_view("on_release"));
                                                    delete unused;
                                                  });
-  // The node ends its store before its kinds, so hold that weakly.
+  // Keep a weak pointer to the store, because the node destroys the store before this kind.
   kind.factory = [receiver,
                   store = std::weak_ptr(node->services().store())](const StartArguments& start) {
     return std::unique_ptr<Actor>(std::make_unique<PythonActor>(receiver, store, start));

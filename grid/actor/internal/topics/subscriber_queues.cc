@@ -494,7 +494,8 @@ void PublisherCore::CheckTimes(const SubscriberPtr& subscriber) {
   TimePoint next = Now() + kHealthCheck;
   if (queue.HasKept() && subscriber->presence.stalled() && subscriber->successor == nullptr &&
       subscriber->by_name == nullptr) {
-    // Sleep once its name has gone, because only time changes its standing then.
+    // Stop the periodic checks once its name has gone, because only the end of `hand_over` can still
+    // change its standing.
     const TimePoint gone = DepartureOf(*subscriber).at;
     const Duration hand_over = to_->policy().hand_over;
     if (gone <= Now()) next = gone > Now() - hand_over ? gone + hand_over : TimePoint::max();

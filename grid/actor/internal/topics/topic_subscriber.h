@@ -98,7 +98,8 @@ struct TopicSubscriber {
   // of the process before a restart.
   bool IsAbsent() const { return presence.stalled() && HasFailedHost(); }
   bool HasFailedHost() const;
-  // Whether its member is down after the beginning of its stop, which a client's view may lack.
+  // Whether its member has left, or is down after it began an orderly stop. A client may see only the
+  // second, so the mark `may_return` counts too.
   bool HasStoppedHost() const;
   // While it is listed, and for its kept messages.
   Standing StandingAt(TimePoint now, const CallPolicy& policy) const;
