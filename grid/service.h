@@ -43,7 +43,7 @@ class Method : public SingleHandler<Req, Resp>, public MessageType<Req, Resp> {
   using SingleHandler<Req, Resp>::limits;
 };
 
-// For the files that protoc-gen-grid writes. Files written by earlier releases keep working.
+// For the files that protoc-gen-grid writes. Users keep those files, so this interface is stable.
 namespace generated {
 
 // kUnimplemented, for a method that the server does not override.

@@ -61,11 +61,9 @@ struct MembershipStats {
   uint64_t tombstones = 0;    // gauge: incarnations that were declared down
   uint64_t declared = 0;      // times that we have declared one down
   uint64_t renounced = 0;     // times that we were declared down and rejoined as a new incarnation
-  uint64_t ignored = 0;       // entries registered under the name of another member
+  uint64_t ignored = 0;       // records of gossip that are invalid, or of a later release
   uint64_t member_limit = 0;  // members left out because of max_members
   uint64_t watch_limit = 0;   // Watch refused because of max_watches
-  // Tombstones left out, and DeclareDown refused, because of max_tombstones.
-  uint64_t tombstone_limit = 0;
   // Of gossip (gossip_membership.h):
   uint64_t refuted = 0;        // times that we were suspect, and showed that we are alive
   uint64_t bad_links = 0;      // times that others reached a member that did not respond to us
@@ -120,9 +118,8 @@ class Membership {
   // already down or has been replaced. Errors:
   //   kNotFound: the incarnation is unknown.
   //   kFailedPrecondition: this node is a client.
-  //   kResourceExhausted names the limit.
   //   kCancelled: this member has left.
-  //   The errors of Directory::Register.
+  //   kUnavailable: no member responds. The declaration is sent as soon as one does.
   template <typename Token = asio::use_awaitable_t<>>
   auto DeclareDown(std::string name, uint64_t incarnation, Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &Membership::StartDeclareDown, this,

@@ -66,8 +66,7 @@ class SharedState {
   virtual absl::StatusOr<SharedStateWatcher> Watch(std::string key) = 0;
 
   // Completes with the value once all members have the same one. It waits for a suspect until that
-  // member is up again or down. A member whose release has no SharedState has no value, so there is
-  // no agreement while such a member exists. Fails with kResourceExhausted like Watch, and with
+  // member is up again or down. Fails with kResourceExhausted like Watch, and with
   // kCancelled on terminal or partial cancellation or when the membership ends.
   template <typename Token = asio::use_awaitable_t<>>
   auto Agreed(std::string key, Token&& token = Token()) {

@@ -582,11 +582,8 @@ std::shared_ptr<const KindTable> internal::HostedKindsOf(const Node& node) {
 
 internal::DirectoryReport internal::DirectoryReportOf(const Node& node) {
   if (node.HasDirectory()) return node.inside_->parts->ReportDirectory();
-  ComparedSettings settings = ComparedSettingsOf(node.inside_->options, *node.manager_);
-  ComparedSettings newer = TakeNewerSettings(settings);
-  return {.settings = std::move(settings),
-          .public_texts = PublicTexts(),
-          .newer_settings = std::move(newer)};
+  return {.settings = ComparedSettingsOf(node.inside_->options, *node.manager_),
+          .public_texts = PublicTexts()};
 }
 
 std::shared_ptr<internal::ProgramReporter> internal::ProgramReporterOf(const Node& node) {

@@ -495,9 +495,7 @@ ComparedSettings NodeParts::OwnSettings() const {
   const std::shared_ptr<const MembershipView> view = members_->View(),
                                               registered = members_->registered().View();
   const auto is_outdated = [&](const Member& member) {
-    const Member* const entry = registered->Find(member.name);
-    if (member.name == members_->self() || entry == nullptr || entry->state == MemberState::kDown)
-      return false;
+    if (member.name == members_->self() || registered->Find(member.name) == nullptr) return false;
     const ComparedSettings theirs = PublishedSettingsOf(member);
     return theirs.contains("etcd") && theirs.at("etcd") != id;
   };
@@ -537,10 +535,7 @@ absl::Status NodeParts::ReadyAsMember() const {
                                                " for the other members"));
   }
   // Gossip has this node as up also before the directory's first list of members has arrived.
-  const Member* const entry = registered->Find(self->name);
-  if (entry == nullptr || entry->state == MemberState::kJoining) {
-    return absl::UnavailableError("joining");
-  }
+  if (registered->Find(self->name) == nullptr) return absl::UnavailableError("joining");
   if (stats.ready == 0) {
     return absl::UnavailableError("it can't reach the directory, and its lease has expired");
   }
@@ -582,8 +577,6 @@ DirectoryReport NodeParts::ReportDirectory() const {
     discovery.emplace_back(error.message());
     public_texts.discovery.push_back(ErrorKind(error));
   }
-  ComparedSettings settings = OwnSettings();
-  ComparedSettings newer_settings = TakeNewerSettings(settings);
   return {.leader = std::move(election.leader),
           .voters = election_ != nullptr ? lists.voters : std::vector<std::string>(),
           .problem = std::string(blocked.message()),
@@ -596,10 +589,9 @@ DirectoryReport NodeParts::ReportDirectory() const {
           .successors = std::move(obstacles.successors),
           .absent = std::move(absent),
           .etcd_problem = std::string(etcd.message()),
-          .settings = std::move(settings),
+          .settings = OwnSettings(),
           .public_texts = std::move(public_texts),
-          .departed_ms = std::move(departed_ms),
-          .newer_settings = std::move(newer_settings)};
+          .departed_ms = std::move(departed_ms)};
 }
 
 absl::Status NodeParts::KeepRunning() {

@@ -126,9 +126,8 @@ struct WatchEventMessage {
   bool incomplete = false;  // of kAll: see DirectoryBackend::complete
   // The watch ends, as the directory is kept by that host; at most one. Without entries.
   std::vector<std::string> keeper = {};
-  bool feed = false;                // confirms WatchMessage::feed, for release 0.11
   uint64_t follower = 0, mark = 0;  // a mark follows the entries (SubscriptionConfirmer); 0: none
-  MSGPACK_DEFINE_MAP(kind, more, entries, incomplete, keeper, feed, follower, mark);
+  MSGPACK_DEFINE_MAP(kind, more, entries, incomplete, keeper, follower, mark);
 };
 // Most entries in one message: 256 of the largest are some 5 MiB.
 inline constexpr size_t kEntriesPerMessage = 256;

@@ -7,8 +7,8 @@
 // One attempt runs at a time: to register, or to publish changed attributes. The next one covers
 // all changes made in the meantime.
 //
-// Members that are missing after an outage of the directory are suspect, until they register again or
-// are down. DeclareDown holds the shared name sys/member/<member>/down/<incarnation> for `forget`.
+// A member is listed while it holds its name. If the directory has lost the name in an outage, the
+// member stays listed for one lease, in which it can register again. Gossip decides who is down.
 //
 // Belongs to the membership's thread, unless a function says otherwise.
 #ifndef GRID_GRID_MEMBERSHIP_INTERNAL_DIRECTORY_MEMBER_H_
@@ -18,29 +18,25 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <optional>
 #include <random>
 #include <string>
-#include <string_view>
 #include <utility>
-#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/base/log_limit.h"
-#include "grid/base/totals.h"
 #include "grid/directory/call_policy.h"
 #include "grid/directory/directory.h"
 #include "grid/directory/internal/name_holder.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/retries.h"
-#include "grid/membership/internal/member_table.h"
 #include "grid/membership/internal/published_view.h"
-#include "grid/membership/internal/tombstones.h"
 
 namespace grid::internal {
 
+// The path below which members register.
+inline constexpr char kMemberPath[] = "sys/member";
 // An optional attribute of a member's registration: its incarnation in gossip, which views show.
 inline constexpr char kGossipIncarnation[] = "grid-incarnation";
 
@@ -49,8 +45,7 @@ struct DirectoryMemberOptions {
   std::string member = {};         // our name, as the Directory has it
   bool client = false;             // a client only watches
   Attributes attributes = {};      // they have been checked; Member::kUrl is added
-  MemberTableOptions table = {};
-  size_t max_tombstones = 1'000;           // further ones are refused or ignored
+  std::chrono::milliseconds lease{15'000};  // the directory's
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
   std::shared_ptr<LogSink> log = nullptr;  // null: DefaultLog
   uint64_t seed = 0;                       // of pauses; 0: random
@@ -64,11 +59,9 @@ class DirectoryMember final : public std::enable_shared_from_this<DirectoryMembe
   // `directory`. kInvalidArgument: the member's name is too long.
   static absl::StatusOr<std::shared_ptr<DirectoryMember>> Join(Directory& directory,
                                                                DirectoryMemberOptions options);
-  // As in Membership.
-  void Change(AttributeChanges changes, Completion<absl::Status> completion);
-  void Leave(Completion<absl::Status> completion);
-  void DeclareDown(Tombstone tombstone, Completion<absl::Status> completion);
-  MembershipStats Stats() const;
+  // Both take effect as soon as the directory is reachable. An invalid change is ignored.
+  void Change(AttributeChanges changes);
+  void Leave();
   PublishedView& board() { return *board_; }
 
  private:
@@ -76,8 +69,7 @@ class DirectoryMember final : public std::enable_shared_from_this<DirectoryMembe
 
   asio::io_context& io() { return *options_.io; }
   void Start();
-  void BeginChange(const AttributeChanges& changes, Completion<absl::Status> completion);
-  void BeginDeclareDown(const Tombstone& tombstone, Completion<absl::Status> completion);
+  void ApplyChanges(const AttributeChanges& changes);
   void Close();
 
   // Calls `function(Directory&)`, unless the result of Join has been destroyed.
@@ -100,27 +92,16 @@ class DirectoryMember final : public std::enable_shared_from_this<DirectoryMembe
   void Sync();
   bool Register(NameHolder::Registered registered);
   void OnRegistered(absl::StatusOr<Registration> registered);
-  void OnTold(uint64_t version, const absl::Status& told);
+  void OnTold(const absl::Status& told);
   void OnLost(const absl::Status& why);
   void Warn(const std::string& line);
-  // Completes the changes up to `version`.
-  void Finish(uint64_t version, const absl::Status& status);
-  void FinishLeaving(const absl::Status& status);
 
   void Watch();
   void AwaitEvent();
   void OnEvent(absl::StatusOr<WatchEvent> event);
   void Apply(const WatchEvent& event);
-  std::optional<Member> MemberOf(const Entry& entry);
-  // True for all entries below a member's name, which are tombstones or invalid.
-  static bool IsTombstone(const Entry& entry);
-  bool ApplyTombstones(const WatchEvent& event);
-  // Renounces our session if we were declared down.
-  void CheckOurselves();
-  void OnDeclared(uint64_t number, const Tombstone& tombstone, absl::StatusOr<Registration> put_up);
-  void TakeDown();
-  // Sets the timer from the table; publishes a view if it has `changed`.
-  void Publish(bool changed);
+  // Publishes the list. A large one waits for `next_view_`, because each view copies it.
+  void Publish();
 
   const DirectoryMemberOptions options_;
   const Name name_;
@@ -131,36 +112,26 @@ class DirectoryMember final : public std::enable_shared_from_this<DirectoryMembe
 
   // Our own registration.
   Attributes attributes_;
-  uint64_t version_ = 1;                // of attributes_
-  uint64_t told_ = 0;                   // the version that the directory has
-  uint64_t registering_ = 0;            // the version that the last Register has
+  bool changed_ = false;                // the directory may lack a change of attributes_
   std::shared_ptr<NameHolder> holder_;  // from Start on
   Registration registration_;
   bool busy_ = false;  // an attempt is under way
   bool left_ = false;
-  std::map<uint64_t, Completion<absl::Status>> waiters_;  // of Change, by version
-  std::vector<Completion<absl::Status>> leaving_;
   RetryTimer retry_;
 
   // All members.
-  MemberTable table_;
-  Tombstones tombstones_;
+  struct Listed {
+    Member member;
+    TimePoint until = TimePoint::max();  // set while the directory lacks its name
+  };
+  std::map<std::string, Listed> listed_;  // by name
   Watcher watcher_;
   RetryTimer watch_retry_;
-  LoopTimer table_timer_;
-  TimePoint next_view_ = TimePoint::min();  // none is published earlier
-  bool unpublished_ = false;
-
-  // The tombstones that we hold, by their end; and the pending DeclareDown calls.
-  std::multimap<TimePoint, Registration> held_up_;
-  std::map<uint64_t, Completion<absl::Status>> declaring_;
-  uint64_t last_declared_ = 0;
-  uint64_t renounced_last_ = 0;  // the incarnation of ours that was declared down
-  LoopTimer take_down_;
+  LoopTimer view_timer_;
+  TimePoint next_view_ = TimePoint::min();
 
   // An unreachable directory is retried all the time, but each error is logged once an hour.
   LogLimit warnings_{std::chrono::hours(1), 16};
-  Totals<MembershipStats> stats_;
 };
 
 }  // namespace grid::internal

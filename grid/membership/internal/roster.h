@@ -151,8 +151,7 @@ class Roster {
   uint64_t Leave();
   uint64_t heard() const;
 
-  // All members as somebody else sees them: those count that don't speak gossip, or that we have not
-  // met. Who is not in the list is still joining. Replaces the last list.
+  // See GossipMembership::SetOthers. Replaces the last list.
   void SetOthers(std::vector<Member> members);
 
   // --- What is known ---
@@ -178,6 +177,7 @@ class Roster {
 
  private:
   Known* FindOrAdd(const std::string& name);  // null: max_members
+  // Returns the member as SetOthers has listed it, until gossip meets it or finds that it serves none.
   const Member* FindOther(const Known& known) const;
   MemberState StateOf(const Known& known) const;
   void SetStanding(Known& known, Fact fact, uint64_t message);

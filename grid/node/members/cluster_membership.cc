@@ -22,11 +22,6 @@ Member AsInGossip(Member registered) {
   return registered;
 }
 
-// Drops the result of a change, because DirectoryMember retries a failed one by itself.
-Completion<absl::Status> Ignored() {
-  return Completion<absl::Status>([](const absl::Status&) {});
-}
-
 }  // namespace
 
 PublishedView& ClusterMembership::registered() const { return parts_->registered->board(); }
@@ -46,7 +41,7 @@ absl::StatusOr<std::unique_ptr<ClusterMembership>> ClusterMembership::Make(
                                                       .member = manager.local(),
                                                       .client = client,
                                                       .attributes = options.attributes,
-                                                      .table = {.suspect = lease},
+                                                      .lease = lease,
                                                       .clock = options.clock,
                                                       .log = options.log,
                                                       .seed = options.seed});
@@ -86,18 +81,17 @@ asio::awaitable<void> ClusterMembership::FollowOurselves(MembershipWatcher views
     const Member* const self = (*view)->Find(name);
     if (self == nullptr) continue;  // a client
     if (self->state == MemberState::kDown) {
-      parts->registered->Leave(Ignored());
+      parts->registered->Leave();
       co_return;
     }
     const uint64_t before = std::exchange(incarnation, self->incarnation);
     if (before == incarnation) continue;
     const AttributeChanges changes = {{kGossipIncarnation, std::to_string(incarnation)}};
-    parts->registered->Change(changes, Ignored());
+    parts->registered->Change(changes);
     // A large step only passes the incarnation of an earlier start. The node was not declared down.
     if (incarnation >= IncarnationAfter(before)) continue;
     const std::shared_ptr<const MembershipView> listed = parts->registered->board().View();
-    const Member* const entry = listed->Find(name);
-    if (entry != nullptr)
+    if (const Member* const entry = listed->Find(name))
       parts->directory.Renounce(entry->incarnation, "this node was declared down");
   }
 }
@@ -147,32 +141,18 @@ void ClusterMembership::StartChange(AttributeChanges changes, Completion<absl::S
   if (const Member* const own = view->Find(self());
       own != nullptr && !WithChanges(own->attributes, changes).ok())
     changes.emplace(kSettingsAttribute, std::nullopt);
-  parts_->registered->Change(changes, Ignored());
+  parts_->registered->Change(changes);
   gossip().StartChange(std::move(changes), std::move(completion));
 }
 
 void ClusterMembership::StartLeave(Completion<absl::Status> completion) {
-  parts_->registered->Leave(Ignored());
+  parts_->registered->Leave();
   gossip().StartLeave(std::move(completion));
 }
 
 void ClusterMembership::StartDeclareDown(std::string name, uint64_t incarnation,
                                          Completion<absl::Status> completion) {
-  gossip().DeclareDown(
-      name, incarnation,
-      [weak = std::weak_ptr<Parts>(parts_), name, incarnation,
-       completion = std::move(completion)](absl::Status declared) mutable {
-        const std::shared_ptr<Parts> parts = weak.lock();
-        if (!absl::IsNotFound(declared) || parts == nullptr) {
-          return completion(std::move(declared));
-        }
-        // Gossip has not met this member, so use its incarnation in the directory.
-        const auto listed = parts->registered->board().View();
-        const Member* const member = listed->Find(name);
-        if (member != nullptr && AsInGossip(*member).incarnation == incarnation)
-          incarnation = member->incarnation;
-        parts->registered->DeclareDown({std::move(name), incarnation}, std::move(completion));
-      });
+  gossip().StartDeclareDown(std::move(name), incarnation, std::move(completion));
 }
 
 }  // namespace grid::internal

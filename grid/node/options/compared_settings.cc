@@ -22,7 +22,7 @@ constexpr size_t kMaxNamedMembers = 3;
 // all of them one by one, and gossip takes its time.
 constexpr int kLastingDifference = 3;
 constexpr char kRulesSetting[] = "rules";
-// Release 0.11 writes and expects this unbalanced parenthesis.
+// Release 0.12.0 writes this before `rules`.
 constexpr char kNewerSettingsMark[] = ") ";
 
 // A simulation must not depend on the files of its process.
@@ -100,16 +100,7 @@ ComparedSettings ComparedSettingsOf(const NodeOptions& options, const Manager& m
   return settings;
 }
 
-ComparedSettings TakeNewerSettings(ComparedSettings& settings) {
-  ComparedSettings newer;
-  newer.insert(settings.extract(kRulesSetting));
-  return newer;
-}
-
-std::string SettingsText(ComparedSettings settings) {
-  const ComparedSettings newer = TakeNewerSettings(settings);
-  return absl::StrCat(AttributesText(settings), kNewerSettingsMark, AttributesText(newer));
-}
+std::string SettingsText(const ComparedSettings& settings) { return AttributesText(settings); }
 
 ComparedSettings PublishedSettingsOf(const Member& member) {
   const std::string text = std::string(member.Attribute(kSettingsAttribute)) + ")";

@@ -31,11 +31,8 @@ using ComparedSettings = std::map<std::string, std::string>;
 ComparedSettings ComparedSettingsOf(const NodeOptions& options, const Manager& manager,
                                     const std::string& etcd_id = {});
 
-// Removes the settings that release 0.11 sends apart from the others, and returns them.
-ComparedSettings TakeNewerSettings(ComparedSettings& settings);
-
 // To and from kSettingsAttribute.
-std::string SettingsText(ComparedSettings settings);
+std::string SettingsText(const ComparedSettings& settings);
 ComparedSettings PublishedSettingsOf(const Member& member);
 
 struct SettingDifference {

@@ -440,6 +440,7 @@ void Dialer::Failed(const absl::Status& why) {
                                                                              timeouts.redial_max));
   // The usual first dial fails before a retry waits for it. The delayed one must not cost an attempt either.
   const bool extra = extra_ || (reverse() && in_vain_ == 1);
+  if (no_listener_ || why.GetPayload(kRefusedDialPayload).has_value()) peer_.OnDialRefused();
   purpose_ == Purpose::kConnect ? peer_.OnAttemptFailed(why, extra) : peer_.OnRenewalEnded(why);
   Plan();
 }

@@ -304,6 +304,7 @@ void Peer::Install(Established established) {
       state_ = ConnectionState::kConnected;
       last_error_.clear();
       dial_error_ = absl::OkStatus();
+      silent_ = false;
       failures_.Reset();
       same_name_ = false;
       if (displaced_ == established.instance) displaced_.reset();
@@ -344,6 +345,8 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   if (Link*& local = local_[link.loop().index()]; local == &link) local = nullptr;
   if (OnRetiredLinkDown(link, why, cause)) return;
   const bool replaced_by_peer = cause == kClosePeerReplaced;
+  const bool silent =
+      cause == kCloseWriteStall || cause.ends_with(SessionEndName(SessionEnd::kPingTimeout));
   bool redial = false;
   bool orderly = false;
   const TimePoint now = context_.clock->Now();
@@ -353,6 +356,7 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
     if (links_.own().get() != &link) return;
     lasted = now - connected_at_;
     lost_at_ = now;
+    silent_ = silent;
     if (context_.options.client) lost_lines_ = LostLines::Of(link);
     link_loop_.store(nullptr, std::memory_order_release);
     lost = links_.Remove(&link);
@@ -370,8 +374,6 @@ void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view caus
   }
   // Warn about a silent peer, because it has held up calls for many seconds. Clients choose their own
   // names, so they share one rate limit.
-  const bool silent =
-      cause == kCloseWriteStall || cause.ends_with(SessionEndName(SessionEnd::kPingTimeout));
   const bool warns = silent && context_.WarningIsDue(is_client() ? "silence" : "silence " + host_);
   context_.Log(warns ? LogLevel::kWarning : level(),
                absl::StrCat(orderly ? "end of the connection to " : "lost the connection to ",

@@ -254,6 +254,8 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void ListIn(CallList& list) const;
   // Why the last dial has failed. OK before the first failure, and once a dial has succeeded.
   absl::Status dial_error() const;
+  // Whether the last connection has timed out, and the host has responded to no dial since.
+  bool is_silent() const { return silent_; }
 
   // For the pauses of RoutedRequest. Calls `over` once, never inside this call: with OK at
   // `until`, or earlier when a connection is made; with an error when the peer is shut down, or by
@@ -297,6 +299,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   void SetAwaitsNode(bool awaits) { awaits_node_ = awaits; }
   // Retries go on waiting after an `extra` attempt.
   void OnAttemptFailed(const absl::Status& why, bool extra);
+  void OnDialRefused() { silent_ = false; }
   // Whether a call of the program waits for a connection, or has failed without one since OnAttempt.
   bool IsInDemand() const;
   void OnReverseDialUnsupported();
@@ -448,6 +451,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   bool demanded_ ABSL_GUARDED_BY(mutex_) = false;  // since the last attempt began
   std::string last_error_ ABSL_GUARDED_BY(mutex_);
   absl::Status dial_error_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<bool> silent_{false};
   absl::Status shutdown_why_ ABSL_GUARDED_BY(mutex_);
   std::optional<InstanceId> last_instance_ ABSL_GUARDED_BY(mutex_);
   // The process of the same name whose connection the present one has replaced.

@@ -80,9 +80,8 @@ TEST(FailureDetectionTest, TheNodesOptionsDecideWhenASuspectIsDown) {
     bool crashes;
     int lost, silent, down_after;  // seconds
   };
-  // A silent member's connections time out, so the last case raises both.
-  for (const Case& one :
-       {Case{true, 50, 100, 50}, Case{false, 100, 2, 2}, Case{false, 50, 50, 50}}) {
+  for (const Case& one : {Case{true, 50, 100, 50}, Case{true, 5, 50, 5}, Case{false, 100, 2, 2},
+                          Case{false, 5, 50, 50}, Case{false, 5, 15, 10}}) {
     SCOPED_TRACE(absl::StrCat(one.lost, " s and ", one.silent, " s"));
     NodeOptions options;
     options.gossip_lost = seconds(one.lost);
@@ -96,6 +95,28 @@ TEST(FailureDetectionTest, TheNodesOptionsDecideWhenASuspectIsDown) {
     };
     EXPECT_FALSE(simulation.RunUntil(is_down, seconds(one.down_after)));
     EXPECT_TRUE(simulation.RunUntil(is_down, seconds(10)));
+  }
+}
+
+TEST(FailureDetectionTest, NoMemberAppearsAsJoiningDuringAFailover) {
+  for (uint64_t seed = 1; seed <= 6; ++seed) {
+    SCOPED_TRACE(seed);
+    testing::Simulation simulation({.nodes = 5, .seed = seed});
+    simulation.RunFor(seconds(10));
+    const int leader = simulation.Leaders().at(0);
+    seed % 2 == 0 ? simulation.Crash(leader) : simulation.SetSuspended(leader, true);
+    const auto sees_joining = [&] {
+      for (int node = 0; node < 5; ++node) {
+        if (node == leader) continue;
+        const auto view = simulation.members(node).View();
+        for (const Member& member : view->members) {
+          if (member.name != simulation.cluster().name(leader) && member.state != MemberState::kUp)
+            return true;
+        }
+      }
+      return false;
+    };
+    EXPECT_FALSE(simulation.RunUntil(sees_joining, seconds(60)));
   }
 }
 

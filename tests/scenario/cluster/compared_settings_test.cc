@@ -81,16 +81,16 @@ TEST(ComparedSettings, AGaugeCountsTheDifferencesWhileTheyLast) {
   EXPECT_EQ(differing(), 0u);
 }
 
-TEST(ComparedSettings, TheReaderOfTheLastReleaseSeesNoNewerSetting) {
+TEST(ComparedSettings, AreReadAsThisAndTheLastReleaseWriteThem) {
   using Settings = internal::ComparedSettings;
-  for (const Settings& older : {Settings(), Settings{{"/a) b", "1"}, {"token", "no"}}}) {
-    Settings all = older;
+  const auto read = [](const std::string& text) {
+    return internal::PublishedSettingsOf({.attributes = {{internal::kSettingsAttribute, text}}});
+  };
+  for (const Settings& others : {Settings(), Settings{{"/a) b", "1"}, {"token", "no"}}}) {
+    Settings all = others;
     all["rules"] = "yes";
-    const std::string text = internal::SettingsText(all), closed = text + ")";
-    EXPECT_EQ(internal::PublishedSettingsOf({.attributes = {{internal::kSettingsAttribute, text}}}),
-              all);
-    internal::TextCursor cursor("settings", closed);
-    EXPECT_EQ(internal::ReadAttributes(cursor).value_or(Settings()), older);
+    EXPECT_EQ(read(internal::SettingsText(all)), all);
+    EXPECT_EQ(read(internal::AttributesText(others) + ") rules=yes"), all);
   }
 }
 

@@ -36,7 +36,7 @@ class GossipMembershipTest : public ::testing::Test {
     for (int i = 0; i < nodes; ++i) options.names.push_back(NameOf(i));
     for (int i = 0; i < seeds; ++i) seeds_.push_back(NameOf(i));
     options.setup = [this](int node, Manager& manager) {
-      if (old_release_.contains(node)) return;
+      if (without_gossip_.contains(node)) return;
       auto made = MakeGossipMembership(manager, {.io = &cluster_->io(),
                                                  .seeds = seeds_,
                                                  .attributes = {{"zone", "east"}},
@@ -117,7 +117,7 @@ class GossipMembershipTest : public ::testing::Test {
         [&](auto done) { At(node).DeclareDown(NameOf(other), incarnation, std::move(done)); });
   }
 
-  std::set<int> old_release_;
+  std::set<int> without_gossip_;
   std::vector<std::string> seeds_;
   std::vector<std::unique_ptr<GossipMembership>> members_;
   std::optional<CheckedCluster> cluster_;
@@ -305,34 +305,16 @@ TEST_F(GossipMembershipTest, AMemberIsAddedAtRunTime_AndRemoved) {
       3, [&](int node) { return Up(node) == 4; }, seconds(6)));
 }
 
-// The release before this one has none of the handlers.
-TEST_F(GossipMembershipTest, AClusterIsUpgradedMemberByMember) {
-  Make(3, 3);
-  old_release_ = {1, 2};
+TEST_F(GossipMembershipTest, AListedNodeThatServesNoGossipIsNoMember) {
+  Make(3, 2);
+  without_gossip_ = {2};
   for (int i = 0; i < 3; ++i) Start(i);
-  for (const int old : {1, 2}) {
-    ASSERT_TRUE(cluster_->manager(old).AddPeer(NameOf(0)).ok());
-    ASSERT_TRUE(cluster_->manager(old).AddPeer(NameOf(3 - old)).ok());
-  }
-  const auto listed = [](uint64_t second) {
-    return std::vector<Member>{{.name = NameOf(0), .incarnation = 4},
-                               {.name = NameOf(1), .incarnation = second},
-                               {.name = NameOf(2), .incarnation = 6}};
-  };
-  At(0).SetOthers(listed(5));
-  ASSERT_TRUE(RunUntil([&] { return Text(0) == "a up, b up, c up"; }, seconds(5)));
-  EXPECT_TRUE(At(0).View()->majority);
-  cluster_->RunFor(minutes(2));
-  EXPECT_EQ(At(0).Stats().suspected, 0u);
-  EXPECT_TRUE(Change(0, {{"load", "1"}}).ok());
-
-  old_release_ = {2};
-  cluster_->Kill(1);
-  Start(1);
-  At(1).SetOthers(listed(7));
-  ASSERT_TRUE(RunUntilAll(
-      2, [&](int node) { return Up(node) == 3; }, seconds(5)));
-  EXPECT_TRUE(RunUntil([&] { return IncarnationOf(1, 0) > 5; }, seconds(5)));
+  ASSERT_TRUE(cluster_->manager(2).AddPeer(NameOf(0)).ok());
+  At(0).SetOthers({{.name = NameOf(0), .incarnation = 4},
+                   {.name = NameOf(1), .incarnation = 5},
+                   {.name = NameOf(2), .incarnation = 6}});
+  cluster_->RunFor(seconds(10));
+  EXPECT_EQ(Text(0), "a up, b up");
 }
 
 // --- SharedState ---

@@ -191,7 +191,7 @@ TEST_F(GossipTest, AStartWithAnEarlierClockJoinsNevertheless) {
   EXPECT_GT(world_->roster(2).incarnation(), now + (uint64_t{1} << 40));
 }
 
-TEST_F(GossipTest, AReleaseWithoutGossipIsNeitherSuspectNorAsked) {
+TEST_F(GossipTest, ANodeWithoutGossipIsNeitherAMemberNorAsked) {
   Gossip gossip({.self = "me", .seeds = {"me", "old"}}, TimePoint(seconds(1)));
   std::mt19937_64 random(1);
   Gossip::Round round = gossip.Tick(TimePoint(seconds(1)), random);
@@ -205,8 +205,9 @@ TEST_F(GossipTest, AReleaseWithoutGossipIsNeitherSuspectNorAsked) {
     EXPECT_TRUE(round.talks.empty() && round.questions.empty());
   }
   EXPECT_FALSE(gossip.alone());
-  EXPECT_EQ(gossip.roster().SeedsUp(), 2u);
-  // After its upgrade it talks to us.
+  EXPECT_EQ(gossip.roster().SeedsUp(), 1u);
+  EXPECT_EQ(gossip.roster().View().size(), 1u);
+  // After a restart with a directory it talks to us.
   GossipMessage message{.incarnation = 9};
   message.facts.push_back(
       {.member = "old", .incarnation = 9, .version = 1, .value = std::string("\x80")});

@@ -242,13 +242,27 @@ TEST_F(RosterTest, WhatCantBeRightIsIgnored) {
   EXPECT_EQ(roster_.stats().ignored, 6u);
 }
 
-// Until its release is replaced.
-TEST_F(RosterTest, WhoDoesNotSpeakGossipIsSeenAsSomebodyElseTells) {
+TEST_F(RosterTest, AMemberThatGossipHasNotMetIsSeenAsTheDirectoryListsIt) {
   roster_.SetOthers({{.name = "a", .incarnation = 3}, {.name = "me", .incarnation = 3}});
   EXPECT_EQ(Text(), "a3 up, me100 up");
   EXPECT_EQ(roster_.SeedsUp(), 2u);
   Hear({Up("a", 5)});
   EXPECT_EQ(Text(), "a5 up, me100 up");
+}
+
+TEST_F(RosterTest, AMemberThatIsDeclaredDownBeforeItsFirstGossipJoinsAgain) {
+  roster_.SetOthers({{.name = "a", .incarnation = 3}, {.name = "me", .incarnation = 100}});
+  EXPECT_EQ(roster_.DeclareDown("a", 4).status().code(), absl::StatusCode::kNotFound);
+  EXPECT_EQ(roster_.DeclareDown("a", 2).value_or(1), 0u);
+  EXPECT_EQ(Text(), "a3 up, me100 up");
+  ASSERT_TRUE(roster_.DeclareDown("a", 3).ok());
+  Hear({Up("a", 3)});
+  EXPECT_EQ(Text(), "a3 down, me100 up");
+  Parcel correction{.number = 2};
+  roster_.AddCorrection("a", 3, correction);
+  Roster declared({.self = "a", .incarnation = 3}, kStart);
+  declared.Hear(correction.facts, 1);
+  EXPECT_EQ(declared.incarnation(), 4u) << "the step at which a node gives up its names";
 }
 
 TEST_F(RosterTest, Client_IsNoMember) {

@@ -53,7 +53,7 @@ absl::StatusOr<MemberReports> Ask(Client& client, const HandlersFlags& flags,
   absl::StatusOr<MemberReports> reports = internal::kMemberReports.CallBlocking(
       client.peer(), {.of_all = flags.view.of_all}, {.timeout = timeout});
   if (!reports.ok()) return reports;
-  // Replace the text only here, because nodes of 0.11.0 send and compare it.
+  // Replace the text only here, because nodes of 0.12.0 send and compare it.
   for (internal::MemberReport& member : reports->members) {
     if (member.error == internal::kServesNoReports)
       member.error = "is a Manager without grid::Admin";

@@ -66,10 +66,8 @@ class ManagerCaller final : public internal::MemberCaller {
              Completion<absl::StatusOr<StartAnswer>> completion) override {
     if (message.client != nullptr) return Forward(member, message, timeout, std::move(completion));
     if (!IsOwn(member)) {
-      const auto& handler =
-          message.isolated ? internal::kActorStartIsolated : internal::kActorStart;
-      return handler.Call(manager_.Connection(member), message, {.timeout = timeout},
-                          std::move(completion));
+      return internal::kActorStart.Call(manager_.Connection(member), message, {.timeout = timeout},
+                                        std::move(completion));
     }
     absl::StatusOr<StartArguments> arguments = internal::FromMessage(message);
     if (!arguments.ok()) {

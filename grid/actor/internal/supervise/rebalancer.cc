@@ -148,7 +148,7 @@ std::map<std::string, size_t> Rebalancer::Counts(const Kind& kind, size_t own) c
   const std::shared_ptr<const MembershipView> view = members_.View();
   const std::vector<std::string> hosts = MembersFor(kind.path, kind.placement.with(), *view);
   std::map<std::string, size_t> counts;
-  // A member without a value has just started, or its release does not rebalance.
+  // A member without a value has just started.
   for (const SharedValue& value : members_.state().Get(kCountsKey)) {
     const Member* const member = view->Find(value.member);
     const std::optional<size_t> count = CountIn(value.value, kind.path.text());

@@ -9,7 +9,7 @@
 #include "grid/actor/internal/host/actor_host.h"
 #include "grid/base/if_alive.h"
 #include "grid/loop/io_strand.h"
-#include "grid/membership/internal/tombstones.h"
+#include "grid/membership/internal/directory_member.h"
 #include "handlers/retry.h"
 
 namespace grid::internal {

@@ -30,7 +30,7 @@ struct StartMessage {
   std::string name = {};
   std::map<std::string, std::string> parameters = {};
   std::map<std::string, std::string> resources = {};
-  bool isolated = false;  // in a process of its own: only to kActorStartIsolated
+  bool isolated = false;  // in a process of its own
   // No part of the message: the client for which it is forwarded (send/forwarding.h); may be null.
   std::shared_ptr<const ForwardedClient> client = nullptr;
   // The caller knows no placement of the kind, and has used the default one.
@@ -113,8 +113,7 @@ absl::Status StatusOf(const Answer& answer, const std::string& member) {
 inline constexpr SingleHandler<StartMessage, StartAnswer> kActorStart{reserved::kStartActor};
 inline constexpr SingleHandler<StopMessage, StopAnswer> kActorStop{reserved::kStopActor};
 inline constexpr SingleHandler<NoPayload, DrainAnswer> kMemberDrain{reserved::kDrainMember};
-// As kActorStart, for isolated actors. A member that does not know StartMessage::isolated would
-// ignore it and start an ordinary actor; it refuses this handler.
+// As kActorStart. Release 0.12.0 sends the starts of isolated actors here.
 inline constexpr SingleHandler<StartMessage, StartAnswer> kActorStartIsolated{
     reserved::kStartIsolated};
 

@@ -42,7 +42,7 @@ struct TopicOpen {
   uint8_t acknowledge = 0;                  // Acknowledgement
   uint32_t timeout_ms = 0;                  // for each message, once it is a subscriber's next one
   std::string from = {};                    // the actor that publishes; empty: none
-  bool follows_actors = true;               // members of release 0.11.0 need it set
+  bool follows_actors = true;               // always true
   bool for_all = false;                     // as in Sender
   std::string topic = {};                   // as in Sender
   bool takes_errors = false;                // the publisher reads SlotProgress::errors
@@ -92,7 +92,7 @@ struct TopicHeader {
   std::vector<SlotNumber> skipped = {};
   std::vector<uint64_t> removed = {};
   std::vector<uint64_t> to = {};    // the slots that get the messages of this frame
-  std::vector<SlotMeta> meta = {};  // only if the member has said TopicAck::takes_meta
+  std::vector<SlotMeta> meta = {};
   MSGPACK_DEFINE_ARRAY(added, skipped, removed, to, meta);
 
   bool empty() const { return added.empty() && skipped.empty() && removed.empty() && to.empty(); }
@@ -103,8 +103,7 @@ struct TopicAck {
   // The next message of each of these has failed. The slot is gone, and its later messages were
   // not executed, so the publisher can retry without breaking the order.
   std::vector<SlotFailure> failed = {};
-  bool takes_meta = false;      // the member reads TopicHeader::meta
-  bool sends_receipts = false;  // an acknowledgement soon follows each frame, even an empty one
+  bool takes_meta = true, sends_receipts = true;  // release 0.12.0 reads them
   MSGPACK_DEFINE_ARRAY(done, failed, takes_meta, sends_receipts);
 };
 

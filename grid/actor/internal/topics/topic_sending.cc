@@ -20,15 +20,12 @@ constexpr size_t kBurst = 3, kMostStreamsForBursts = 10'000;
 // Up to these, a request for each subscriber costs less than one stream for all of them.
 constexpr size_t kFewSubscribers = 4, kSmallBytes = 4096;
 
-// Nothing: the stream has ended. `needs_meta`: the member must take the metadata of interceptors.
-absl::StatusOr<std::optional<TopicAck>> AckIn(const ReadResult& read, bool needs_meta) {
+// Nothing: the stream has ended.
+absl::StatusOr<std::optional<TopicAck>> AckIn(const ReadResult& read) {
   if (!read.ok()) return read.status();
   if (!read->has_value()) return std::nullopt;
   TopicAck ack;
   if (absl::Status decoded = Decode((*read)->view(), ack); !decoded.ok()) return decoded;
-  if (needs_meta && !ack.takes_meta) {
-    return absl::UnimplementedError("the member's release takes no metadata in a topic stream");
-  }
   return ack;
 }
 
@@ -73,7 +70,7 @@ void ReadAcks(std::shared_ptr<Stream> stream, std::shared_ptr<FrameInterceptor> 
   Stream& from = *stream;
   from.Read([stream = std::move(stream), interceptor = std::move(interceptor),
              on_ack = std::move(on_ack)](const ReadResult& read) mutable {
-    absl::StatusOr<std::optional<TopicAck>> ack = AckIn(read, interceptor != nullptr);
+    absl::StatusOr<std::optional<TopicAck>> ack = AckIn(read);
     const bool goes_on = ack.ok() && ack->has_value();
     if (!ack.ok() && read.ok()) stream->Cancel();
     if (interceptor != nullptr && goes_on) interceptor->OnAck(**ack);
@@ -368,7 +365,7 @@ void PublisherCore::OnRead(const MemberPtr& member, const std::shared_ptr<Stream
 
 absl::Status PublisherCore::TakeAck(TopicMember& member, const TopicAck& ack) {
   if (member.stream.state() == TopicStream::State::kUnconfirmed) member.stream.OnConfirmed(Now());
-  member.stream.OnAck(ack);
+  member.stream.OnAck();
   for (const SlotProgress& done : ack.done) {
     const auto found = member.slots.find(done.slot);
     if (found == member.slots.end()) continue;

@@ -194,7 +194,7 @@ void TopicServer::Session::Flush() {
   if (stopping_) {
     for (const auto& [slot, cursor] : cursors_) progressed_.push_back(cursor);
   }
-  TopicAck ack{.takes_meta = true, .sends_receipts = true};
+  TopicAck ack;
   error_bytes.store(0, std::memory_order_relaxed);
   const std::vector<CursorPtr> progressed = std::exchange(progressed_, {});
   for (const CursorPtr& cursor : progressed) {

@@ -33,13 +33,10 @@ class TopicStream {
   bool has_changes() const { return !changes_.empty(); }
   bool has_frames() const { return !frames_.empty(); }
   bool MayOpen() const { return state_ == State::kNone && used_ >= next_open_; }
-  bool IsSilent() const { return gets_receipts_ && ack_due_ < used_; }
+  bool IsSilent() const { return ack_due_ < used_; }
 
   void OnUsed(TimePoint now) { used_ = now; }
-  void OnAck(const TopicAck& ack) {
-    gets_receipts_ = ack.sends_receipts;
-    ack_due_ = TimePoint::max();
-  }
+  void OnAck() { ack_due_ = TimePoint::max(); }
   // The acknowledgement may wait behind that input, so its time begins again. Small messages don't count,
   // because pings also arrive over a link that is dead in our direction.
   void OnBulkInput(TimePoint at) { ack_due_ = std::max(ack_due_, at + AckTimeout()); }
@@ -130,7 +127,6 @@ class TopicStream {
   TimePoint used_ = {}, counted_from_ = {}, next_open_ = TimePoint::min();
   Duration round_trip_ = {};  // of the opening
   TimePoint ack_due_ = TimePoint::max();
-  bool gets_receipts_ = false;
   size_t publications_ = 0, deliveries_ = 0;  // without a stream, since `counted_from_`
 };
 

@@ -77,8 +77,7 @@ class ServedWatch final : public CreationNumber, public std::enable_shared_from_
     if (const absl::Status taken = TakeEvent(); !taken.ok()) return Refuse(taken);
     if (!event_.has_value()) return WriteMark();
     WatchEventMessage message{.kind = KindOf(*event_),
-                              .incomplete = event_->whole() && !event_->complete,
-                              .feed = use_ == WatchUse::kFeed};
+                              .incomplete = event_->whole() && !event_->complete};
     // Waiting changes of one kind share a message. Otherwise N members that start together would cost
     // the leader N² messages.
     do {
@@ -92,7 +91,7 @@ class ServedWatch final : public CreationNumber, public std::enable_shared_from_
   }
 
   void WriteMark() {
-    WatchEventMessage message{.kind = WatchEventMessage::kPut, .feed = use_ == WatchUse::kFeed};
+    WatchEventMessage message{.kind = WatchEventMessage::kPut};
     AddMark(message);
     if (message.mark != 0) Write(message, /*last=*/false);
   }
