@@ -236,7 +236,7 @@ def test_nothing_writes_into_a_buffer_after_its_call(stores):
 
     for round in range(30):
         array, seconds = bytearray(LARGE // 4), draw.uniform(0, 0.02)
-        with contextlib.suppress(grid.DeadlineExceeded):
+        with contextlib.suppress(grid.DeadlineExceeded, grid.ResourceExhausted):  # the server may foresee the timeout
             asyncio.run(cancelled(array, seconds)) if round % 2 else client.call(GET, "a", into=array, timeout=seconds)
         array[:] = bytes(len(array))
         client.call(GET, "a")  # arrives behind the rest
