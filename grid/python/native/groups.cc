@@ -6,6 +6,7 @@
 #include "grid/python/native/encoded.h"
 #include "grid/quorum_stream.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "grid/runtime/manager/peer.h"
 
 namespace grid::python {
 
