@@ -313,7 +313,8 @@ TEST_F(WatchingCalls, Trace_ShowsSlowLetters_AtAnotherMember) {
     EXPECT_EQ(Gridctl({"ask", "demo/sleeper/1", "150"}).status, 0);
     return trace.WaitForOutput("OK", std::chrono::milliseconds(300));
   }));
-  EXPECT_THAT(trace.out(), HasSubstr("  231  " + names_.dialler + " < "));
+  EXPECT_THAT(trace.out(),
+              HasSubstr("  231 demo/sleeper/1 demo.message  " + names_.dialler + " < "));
 }
 
 TEST_F(WatchingCalls, Status_HasWhatTheOtherMemberTells) {
