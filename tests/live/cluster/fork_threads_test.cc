@@ -22,6 +22,7 @@
 #include "grid/node.h"
 #include "grid/runtime/io/service_manager.h"
 #include "grid/shared_listener.h"
+#include "serialization/buffer_pool.h"
 #include "tests/live/own_address.h"
 #include "tests/sanitized.h"
 
@@ -389,6 +390,16 @@ TEST_F(ForkThreads, Sockets_AreTheParentsAlone) {
     waitpid(child, &status, 0);
     EXPECT_EQ(status, 0);
   }
+}
+
+TEST(ProcessPoolTest, AForkedChildSharesNoLockWithItsParent) {
+  const BufferPool* const parents = &internal::ProcessPool();
+  const pid_t child = fork();
+  if (child == 0) _exit(&internal::ProcessPool() == parents ? 1 : 0);
+  int status = -1;
+  ASSERT_EQ(waitpid(child, &status, 0), child);
+  EXPECT_EQ(status, 0);
+  EXPECT_EQ(&internal::ProcessPool(), parents);
 }
 
 }  // namespace

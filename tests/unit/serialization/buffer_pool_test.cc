@@ -1,8 +1,6 @@
 #include "serialization/buffer_pool.h"
 
 #include <gtest/gtest.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #include <cstring>
 #include <memory>
@@ -10,16 +8,6 @@
 
 namespace grid {
 namespace {
-
-TEST(BufferPool, AForkedChildSharesNoLockOfTheProcessPool) {
-  const BufferPool* const parents = &internal::ProcessPool();
-  const pid_t child = fork();
-  if (child == 0) _exit(&internal::ProcessPool() == parents ? 1 : 0);
-  int status = -1;
-  ASSERT_EQ(waitpid(child, &status, 0), child);
-  EXPECT_EQ(status, 0);
-  EXPECT_EQ(&internal::ProcessPool(), parents);
-}
 
 TEST(BufferPool, CapacityIsThePowerOfTwoAbove) {
   EXPECT_EQ(BufferPool::CapacityFor(0), 64u);
