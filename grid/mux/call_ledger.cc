@@ -77,6 +77,7 @@ void CallLedger::AddUnsent(const std::string& peer, uint16_t handler, const Subr
 }
 
 void CallLedger::AddUnknown(uint16_t handler) {
+  // Keep only the last few, because a peer could name 65,535 ids.
   constexpr size_t kMost = 5;
   std::lock_guard lock(mutex_);
   std::erase(unknown_, handler);

@@ -20,7 +20,7 @@ constexpr size_t kBurst = 3, kMostStreamsForBursts = 10'000;
 // Up to these, a request for each subscriber costs less than one stream for all of them.
 constexpr size_t kFewSubscribers = 4, kSmallBytes = 4096;
 
-// Nothing: the stream has ended.
+// Decodes the acknowledgement in `read`. Returns nothing if the stream has ended.
 absl::StatusOr<std::optional<TopicAck>> AckIn(const ReadResult& read) {
   if (!read.ok()) return read.status();
   if (!read->has_value()) return std::nullopt;
