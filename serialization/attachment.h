@@ -89,6 +89,12 @@ class Attachment {
   Attachment Slice(size_t offset, size_t size = SIZE_MAX) const;
 
   // For the library.
+  static Attachment OwnedBy(BytesView bytes,
+                            std::shared_ptr<const internal::AttachmentOwner> owner) {
+    Attachment owned(bytes, nullptr);
+    owned.owner_ = std::move(owner);
+    return owned;
+  }
   size_t HandOver() const { return owner_ == nullptr ? 0 : owner_->HandOver(); }
   bool HasRelease() const { return owner_ != nullptr && owner_->HasRelease(); }
 

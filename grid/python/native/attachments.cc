@@ -41,6 +41,19 @@ ReturnedBuffers* returned_buffers = new ReturnedBuffers;
 [[maybe_unused]] const int kReplacesBuffers =
     pthread_atfork(nullptr, nullptr, [] { returned_buffers = new ReturnedBuffers; });
 
+// Like the constructor of Attachment, for a `release` that neither runs Python nor calls the library. The
+// thread that has written the bytes can then run it at once, and need not wake the I/O thread for it.
+Attachment WithQuietRelease(BytesView bytes, absl::AnyInvocable<void()> release) {
+  struct Owner final : internal::AttachmentOwner {
+    explicit Owner(absl::AnyInvocable<void()> function) : release(std::move(function)) {}
+    ~Owner() override { release(); }
+    bool HasRelease() const override { return false; }
+
+    absl::AnyInvocable<void()> release;
+  };
+  return Attachment::OwnedBy(bytes, std::make_shared<const Owner>(std::move(release)));
+}
+
 // A received attachment as a read-only buffer of Python.
 struct Block {
   static PyTypeObject* Type() {
@@ -146,14 +159,15 @@ Attachment Loan::Track(Attachment bytes, Cancel cancel) {
   }
   const auto use = uses_.insert(uses_.end(), std::move(cancel));
   const BytesView view = bytes.view();
-  return {view, [this, self = shared_from_this(), use, bytes = std::move(bytes)]() mutable {
-            bytes = {};  // first, so that a waiter finds the export among the returned ones
-            const std::lock_guard locked(mutex_);
-            uses_.erase(use);
-            if (!uses_.empty()) return;
-            for (const ReplyTo& reply : std::exchange(waiting_, {})) reply(absl::OkStatus());
-            unused_.notify_all();
-          }};
+  return WithQuietRelease(
+      view, [this, self = shared_from_this(), use, bytes = std::move(bytes)]() mutable {
+        bytes = {};  // first, so that a waiter finds the export among the returned ones
+        const std::lock_guard locked(mutex_);
+        uses_.erase(use);
+        if (!uses_.empty()) return;
+        for (const ReplyTo& reply : std::exchange(waiting_, {})) reply(absl::OkStatus());
+        unused_.notify_all();
+      });
 }
 
 void Loan::Close() {
@@ -190,7 +204,7 @@ Attachment Lent::Export(bool writable) const {
     Read(buffer, "Shared.data", *exported);
   }
   const BytesView bytes = exported->view();
-  return {bytes, [kept = exported.release()] { returned_buffers->Add(kept); }};
+  return WithQuietRelease(bytes, [kept = exported.release()] { returned_buffers->Add(kept); });
 }
 
 Attachment Body::Attached(Loan::Cancel cancel) const {
