@@ -1,0 +1,105 @@
+// The console's live calls, and its calls in flight.
+#include "tests/live/programs/console_fixture.h"
+
+namespace grid::live {
+namespace {
+
+using ::testing::IsEmpty;
+
+TEST_F(ConsoleTest, ShowsWhatHappens) {
+  browser_.Open(Url());
+  ASSERT_TRUE(Until("document.querySelector('#verdict').textContent.includes('2 members')"));
+  EXPECT_EQ(browser_.Evaluate(
+                "[number(100000), number(2.34), number(3e8), time(1234), bytes(9e6)].join()"),
+            "100 k,2.3,300 M,1.2 ms,9 MB");
+  // A call that fails shows among the calls, and its handler in the table.
+  browser_.Evaluate("document.querySelector('#errors').checked = true; watch(true)");
+  const std::string failed = "document.querySelector('#calls').textContent.includes('UNKNOWN')";
+  for (int i = 0; i < 100 && !browser_.Until(failed, std::chrono::milliseconds(200)); ++i) {
+    EXPECT_EQ(Gridctl({"call", "1", "--payload", "<b>no</b>"}).status, 1);
+  }
+  EXPECT_TRUE(Until(failed));
+  EXPECT_EQ(browser_.Evaluate(
+                "[...document.querySelectorAll('#calls th')].map(cell => cell.textContent).join()"),
+            "ended,handler,member and peer,duration,waited,request,response,status");
+  EXPECT_TRUE(Until("document.querySelector('#calls td').parentElement.cells.length === 8"));
+  EXPECT_TRUE(Until(
+      "[...document.querySelectorAll('#handlers td:first-child')].some(cell => cell.textContent "
+      "=== '1')"));
+  // One member alone.
+  browser_.Evaluate("document.querySelector('#map .member').dispatchEvent(new Event('click'))");
+  EXPECT_TRUE(Until("document.querySelectorAll('#map .chosen').length === 1"));
+  EXPECT_THAT(browser_.errors(), IsEmpty());
+}
+
+TEST_F(ConsoleTest, SaysSinceWhenItIsStale_AndThatTheCallsCannotBeListed) {
+  ASSERT_TRUE(OpenUnlocked());
+  node_->Signal(SIGKILL);
+  node_->Wait(kLimit);
+  ASSERT_TRUE(Shows("verdict", "no response"));
+  EXPECT_EQ(browser_.Evaluate(R"(/stale since \d\d:\d\d:\d\d/.test(document.body.innerText))"),
+            true);
+  browser_.Evaluate("$('list').click()");
+  EXPECT_TRUE(Shows("inflight", "list the calls: no response"));
+  browser_.SaveScreenshot(ProgramPath("../screenshots/console-stale.png"));
+}
+
+TEST_F(ConsoleTest, ListsTheActorAndTheMessageTypeOfACallInFlight) {
+  ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/sleeper/7"}).status == 0; }));
+  const Process ask(
+      {kGridctl, "ask", "demo/sleeper/7", "200000", "--timeout", "4m", "--remote", names_.node});
+  ASSERT_TRUE(OpenUnlocked());
+  EXPECT_TRUE(WaitUntil([&] {
+    browser_.Evaluate("refreshInFlight()");
+    return browser_.Evaluate(RowWith("inflight", "demo/sleeper/7") + ".includes('demo.message')") ==
+           true;
+  }));
+}
+
+TEST_F(ConsoleTest, TracesAnActorsFailure_WithTheActor) {
+  ASSERT_TRUE(StartActor("demo/crasher/1"));
+  browser_.Open(Url());
+  ASSERT_TRUE(Shows("names", "crasher"));
+  browser_.Evaluate("$('errors').checked = true; watch(true)");
+  Process trace({kGridctl, "trace", "--errors", "--remote", names_.dialler});
+  EXPECT_TRUE(WaitUntil([&] {
+    EXPECT_EQ(Gridctl({"ask", "demo/crasher/1", "1"}).status, 0);
+    EXPECT_NE(Gridctl({"ask", "demo/crasher/1", "crash"}).status, 0);
+    return browser_.Evaluate(RowWith("calls", "231 demo/crasher/1 demo.message")) != "" &&
+           trace.WaitForOutput("231 demo/crasher/1 demo.message", std::chrono::milliseconds(100));
+  }));
+  EXPECT_EQ(browser_.Evaluate("seen.some(call => call.status === 'OK')"), false);
+}
+
+TEST_F(ConsoleTest, SaysThatAMemberIsNotWatched_UntilItIsBack) {
+  browser_.Open(Url());
+  ASSERT_TRUE(Shows("verdict", "2 members"));
+  browser_.Evaluate("watch(true)");
+  other_->Signal(SIGKILL);
+  other_->Wait(kLimit);
+  ASSERT_TRUE(Shows("missed", AddressOf(names_.dialler)));
+  StartOther();
+  EXPECT_TRUE(Until("$('missed').textContent === ''"));
+}
+
+TEST_F(ConsoleTest, DrawsLiveCallsInAPartOfTheTime_HoweverSlowlyItDraws) {
+  const Process load(
+      {kGridctl, "bench", "--rate", "25", "--duration", "2m", "--remote", names_.node});
+  browser_.Open(Url());
+  ASSERT_TRUE(Shows("verdict", "2 members"));
+  browser_.Evaluate(R"js({
+    const drawCalls = showCalls;
+    [window.draws, window.began] = [0, Date.now()];
+    showCalls = () => {
+      ++draws;
+      for (const end = Date.now() + 150; Date.now() < end;);
+      drawCalls();
+    };
+    watch(true);
+  })js");
+  ASSERT_TRUE(Until("numbered > 125 && $('calls').rows.length > 50"));
+  EXPECT_LT(browser_.Evaluate("draws * 150 / (Date.now() - began)").to_number<double>(), 0.5);
+}
+
+}  // namespace
+}  // namespace grid::live
