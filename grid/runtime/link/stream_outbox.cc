@@ -17,8 +17,7 @@ using Length = uint32_t;
 
 void MessageRun::Add(BytesView message, BufferPool& pool) {
   const size_t at = bytes_.size(), size = sizeof(Length) + message.size();
-  // Leave room for a few more, because growing copies the earlier ones.
-  if (bytes_.is_nil()) bytes_ = pool.Take(std::max<size_t>(3 * size, 4096));
+  if (bytes_.is_nil()) bytes_ = pool.Take(std::max<size_t>(size, 4096));
   bytes_.Resize(at);
   const auto length = static_cast<Length>(message.size());
   bytes_.Append({reinterpret_cast<const uint8_t*>(&length), sizeof(length)});
@@ -39,20 +38,20 @@ void MessageRun::PopFront() {
 void StreamOutbox::Lend(SendWindow window, size_t largest) {
   window.Use(used_);
   window_ = window;
-  spent_ = used_.bytes + used_.messages * sizeof(Length);
+  room_ = kMaxLoanBytes -
+          std::min<size_t>(kMaxLoanBytes, used_.bytes + used_.messages * sizeof(Length));
   largest_ = std::min(largest, kMaxMessageBytes);
 }
 
 bool StreamOutbox::Fits(size_t bytes) const {
-  const size_t loan = std::clamp(kMessagesPerLoan * bytes, kMinLoanBytes, kMaxLoanBytes);
-  return bytes <= largest_ && spent_ + sizeof(Length) + bytes <= loan && window_.open();
+  return sizeof(Length) + bytes <= room_ && bytes <= largest_ && window_.open();
 }
 
 bool StreamOutbox::Put(BytesView message, BufferPool& pool) {
   if (!Fits(message.size())) return false;
   waiting_.Add(message, pool);
   window_.Use(message.size());
-  spent_ += sizeof(Length) + message.size();
+  room_ -= sizeof(Length) + message.size();
   ++used_.messages;
   used_.bytes += message.size();
   return true;

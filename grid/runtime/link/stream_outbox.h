@@ -1,4 +1,4 @@
-// StreamOutbox: messages that a writer on another thread has left for the I/O thread, so that
+// StreamOutbox: small messages that a writer on another thread has left for the I/O thread, so that
 // it need not wait for that thread.
 //
 // The I/O thread lends the outbox a part of the credit that the peer has given. A message is
@@ -35,17 +35,16 @@ class MessageRun {
 
 class StreamOutbox {
  public:
-  // For larger messages, another copy costs more than the thread switches that it saves.
-  static constexpr size_t kMaxMessageBytes = 65 << 10;
-  // One loan has room for so many messages, within these sizes, which include the lengths.
-  static constexpr size_t kMessagesPerLoan = 16;
-  static constexpr size_t kMinLoanBytes = 64 << 10, kMaxLoanBytes = 256 << 10;
+  // Larger messages gain little from this, and should not be copied once more.
+  static constexpr size_t kMaxMessageBytes = 8 << 10;
+  // What one loan may amount to, including the lengths.
+  static constexpr size_t kMaxLoanBytes = 64 << 10;
 
   // `window` is the credit that the session has now, of which the waiting messages will use a part.
   // `largest` is the largest message that the session sends whole.
   void Lend(SendWindow window, size_t largest);
   // Ends the loan, because another write is about to use the session's credit.
-  void Recall() { spent_ = kMaxLoanBytes; }
+  void Recall() { room_ = 0; }
 
   // Both are false if the message exceeds the loan.
   bool Fits(size_t bytes) const;
@@ -57,8 +56,7 @@ class StreamOutbox {
   MessageRun waiting_;
   Credits used_;  // by waiting_
   SendWindow window_;
-  size_t spent_ = kMaxLoanBytes;  // bytes of the loan
-  size_t largest_ = 0;
+  size_t room_ = 0, largest_ = 0;
 };
 
 // OutgoingMessage: the state of a stream message, or of a piece of one, on its way into the

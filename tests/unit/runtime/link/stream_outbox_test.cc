@@ -51,18 +51,6 @@ TEST_F(StreamOutboxTest, ALoanIsBounded_AndCanBeRecalled) {
   EXPECT_FALSE(Put(""));
 }
 
-// A writer that waits for the I/O thread after each message has a quarter of the rate.
-TEST_F(StreamOutboxTest, ALoanHoldsSeveralBlocksOfEachSize) {
-  for (size_t size = 256; size <= 64 << 10; size *= 2) {
-    Lend({.messages = UINT32_MAX, .bytes = 1 << 30});
-    const std::string block(size + 5, 'x');  // with its header
-    while (Put(block)) continue;
-    const size_t count = Taken().size();
-    EXPECT_GE(count, size <= 8 << 10 ? 15u : 3u) << size;
-    EXPECT_LE(count * block.size(), size_t{256} << 10) << size;
-  }
-}
-
 TEST_F(StreamOutboxTest, RecallKeepsAcceptedMessages) {
   Lend({.messages = 9, .bytes = 100});
   ASSERT_TRUE(Put("accepted"));
