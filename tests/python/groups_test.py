@@ -204,7 +204,7 @@ def test_a_write_that_is_cancelled_before_its_turn_cancels_the_upload(group, sha
             writes[1].cancel()
             await asyncio.gather(*writes, return_exceptions=True)
 
-    with pytest.raises(grid.Cancelled):
+    with pytest.raises(grid.Cancelled, match="a write was cancelled"):
         asyncio.run(with_a_hole())
     assert [shard.drained for shard in shards] == [[]] * 3
 

@@ -51,6 +51,15 @@ TEST_F(StreamOutboxTest, ALoanIsBounded_AndCanBeRecalled) {
   EXPECT_FALSE(Put(""));
 }
 
+// No limit of the link or the pool covers a loan, so thousands of streams to a frozen peer each keep one.
+TEST_F(StreamOutboxTest, ALoanHoldsLittleMemory_AndNoLargeBlocks) {
+  for (size_t size = 256; size <= 64 << 10; size *= 2) {
+    Lend({.messages = UINT32_MAX, .bytes = 1 << 30});
+    while (Put(std::string(size, 'x'))) continue;
+    EXPECT_LE(Taken().size() * size, size <= 8 << 10 ? size_t{64} << 10 : 0) << size;
+  }
+}
+
 TEST_F(StreamOutboxTest, RecallKeepsAcceptedMessages) {
   Lend({.messages = 9, .bytes = 100});
   ASSERT_TRUE(Put("accepted"));
