@@ -62,12 +62,16 @@ TEST_F(ConsoleTest, TracesAnActorsFailure_WithTheActor) {
   ASSERT_TRUE(Shows("names", "crasher"));
   browser_.Evaluate("$('errors').checked = true; watch(true)");
   Process trace({kGridctl, "trace", "--errors", "--remote", names_.dialler});
-  EXPECT_TRUE(WaitUntil([&] {
-    EXPECT_EQ(Gridctl({"ask", "demo/crasher/1", "1"}).status, 0);
-    EXPECT_NE(Gridctl({"ask", "demo/crasher/1", "crash"}).status, 0);
-    return browser_.Evaluate(RowWith("calls", "231 demo/crasher/1 demo.message")) != "" &&
-           trace.WaitForOutput("231 demo/crasher/1 demo.message", std::chrono::milliseconds(100));
+  // Wait for both traces with another error, because repeated crashes would end the actor.
+  ASSERT_TRUE(WaitUntil([&] {
+    RunProgram({kGridctl, "call", "999", "--remote", names_.dialler});
+    return browser_.Evaluate(RowWith("calls", "UNIMPLEMENTED")) != "" &&
+           trace.WaitForOutput("UNIMPLEMENTED", std::chrono::milliseconds(100));
   }));
+  EXPECT_EQ(Gridctl({"ask", "demo/crasher/1", "1"}).status, 0);
+  EXPECT_NE(Gridctl({"ask", "demo/crasher/1", "crash"}).status, 0);
+  EXPECT_TRUE(Until(RowWith("calls", "231 demo/crasher/1 demo.message") + ".includes('INTERNAL')"));
+  EXPECT_TRUE(trace.WaitForOutput("231 demo/crasher/1 demo.message", kLimit));
   EXPECT_EQ(browser_.Evaluate("seen.some(call => call.status === 'OK')"), false);
 }
 
