@@ -70,7 +70,6 @@ class EtcdProcess {
     process_.emplace(argv);
   }
   void Kill() {
-    process_->Signal(SIGCONT);
     process_->Signal(SIGKILL);
     process_->Wait(std::chrono::seconds(5));
   }
@@ -80,7 +79,8 @@ class EtcdProcess {
     std::filesystem::remove_all(folder_.File("data"));
     Start();
   }
-  void Signal(int signal) { process_->Signal(signal); }
+  bool Pause() { return process_->Pause(); }
+  void Resume() { process_->Resume(); }
   uint16_t port() const { return port_; }
   std::string url() const { return absl::StrCat(scheme_, "://", address()); }
   std::string address() const { return absl::StrCat("127.0.0.1:", port_); }

@@ -69,6 +69,17 @@ class Process {
   void Signal(int signal) {
     if (pid_ > 0) kill(pid_, signal);
   }
+  // Sends SIGSTOP and waits until all threads have stopped: they run on until the kernel schedules
+  // the one that takes the signal. Returns false if the process has ended.
+  bool Pause() {
+    Signal(SIGSTOP);
+    siginfo_t child{};
+    return pid_ > 0 &&
+           TEMP_FAILURE_RETRY(
+               waitid(P_PID, static_cast<id_t>(pid_), &child, WSTOPPED | WEXITED | WNOWAIT)) == 0 &&
+           child.si_code == CLD_STOPPED;
+  }
+  void Resume() { Signal(SIGCONT); }
 
   // Reads on until standard output, or error, holds `text`; false after `limit` or at the process's
   // end.

@@ -296,9 +296,9 @@ TEST(StateStoreTest, Etcd_ALeaderThatFallsSilent_LosesNothing) {
   EtcdOptions options;
   for (size_t i = 0; i < 3; ++i) options.endpoints.push_back(servers[(leader + i) % 3].url());
   const auto store = *MakeEtcdStateStore(options, thread.io());
-  TestBurstOfSaves(*store, 40, 1, [&] { servers[leader].Signal(SIGSTOP); });
+  TestBurstOfSaves(*store, 40, 1, [&] { ASSERT_TRUE(servers[leader].Pause()); });
   // The server now finds the requests that have timed out.
-  TestBurstOfSaves(*store, 40, 3, [&] { servers[leader].Signal(SIGCONT); });
+  TestBurstOfSaves(*store, 40, 3, [&] { servers[leader].Resume(); });
 }
 
 }  // namespace

@@ -135,9 +135,9 @@ TEST_P(EtcdDirectoryTest, Paused_IsRiddenOut) {
   EXPECT_EQ(Names(1, Under("r")), "r/k/a");
   Watcher watcher = Watch(2, Under("r"));
   EXPECT_EQ(NextText(watcher), "snapshot r/k/a");
-  etcd_world().etcd().Signal(SIGSTOP);
+  ASSERT_TRUE(etcd_world().etcd().Pause());
   world().RunFor(seconds(1));
-  etcd_world().etcd().Signal(SIGCONT);
+  etcd_world().etcd().Resume();
   world().RunFor(lease());
   EXPECT_TRUE(held->token().valid()) << held->token().why();
   const Held second = Register(1, "r/k/b");
@@ -150,16 +150,15 @@ TEST_P(EtcdDirectoryTest, PausedForLong_TokensEndInTime) {
   const Held held = Register(0, "r/k/a");
   ASSERT_TRUE(held.ok());
   EXPECT_EQ(Names(1, Under("r")), "r/k/a");
-  etcd_world().etcd().Signal(SIGSTOP);
+  ASSERT_TRUE(etcd_world().etcd().Pause());
   const TimePoint stopped = world().Now();
-  world().RunFor(milliseconds(200));  // until all its threads have
   const absl::StatusOr<Resolution> seen = Resolve(1, Under("r"));
   ASSERT_TRUE(seen.ok()) << seen.status();
   EXPECT_TRUE(seen->stale);
   const TimePoint ended = stopped + lease() * 2 / 3 + milliseconds(200);
   ASSERT_TRUE(world().RunUntil([&] { return world().Now() >= ended; }, lease()));
   EXPECT_FALSE(held->token().valid());
-  etcd_world().etcd().Signal(SIGCONT);
+  etcd_world().etcd().Resume();
   const Held again = RegisterOnceFree(1, "r/k/a", lease() * 2);
   EXPECT_TRUE(again.ok()) << again.status();
 }

@@ -118,10 +118,7 @@ class FaultWorld {
   void Suspend(int number) {
     Host& host = hosts_[number];
     const TimePoint at = TakeDown(host);
-    int status = 0;
-    host.process->Signal(SIGSTOP);
-    waitpid(host.process->pid(), &status, WUNTRACED);
-    ASSERT_TRUE(WIFSTOPPED(status)) << "host " << number << " ended by itself";
+    ASSERT_TRUE(host.process->Pause()) << "host " << number << " ended by itself";
     Empty(host);
     store_.Fault(host.instance, at);
   }
@@ -129,7 +126,7 @@ class FaultWorld {
     Host& host = hosts_[number];
     store_.Resumed(host.instance, Now());
     BringUp(host, /*resumed=*/true);
-    host.process->Signal(SIGCONT);
+    host.process->Resume();
   }
 
   // Each by SIGTERM. They give their names to one another, and the last one to nobody.

@@ -130,7 +130,9 @@ TEST_F(BlobStoreTest, StreamsALargeBlobPastAFrozenReplica) {
   // After the freeze there is more than the replica's window and backlog can take.
   std::string data;
   for (char fill = 'A'; fill < 'A' + 32; ++fill) {
-    if (fill == 'C') replicas_[2]->Signal(SIGSTOP);
+    if (fill == 'C') {
+      ASSERT_TRUE(replicas_[2]->Pause());
+    }
     const std::string chunk(1 << 20, fill);
     ASSERT_EQ(upload.WriteBlocking(chunk), absl::OkStatus());
     data += chunk;
@@ -141,7 +143,7 @@ TEST_F(BlobStoreTest, StreamsALargeBlobPastAFrozenReplica) {
   EXPECT_TRUE(
       replicas_[0]->WaitForStderr(hosts_[2] + " has failed a request that a quorum", kLimit))
       << replicas_[0]->err();
-  replicas_[2]->Signal(SIGCONT);
+  replicas_[2]->Resume();
   for (size_t i = 0; i < 3; ++i) {
     const StoredBlob blob =
         kReplicaRead.CallBlocking(replica(i), "large", {.wait_for_ready = true}).value();

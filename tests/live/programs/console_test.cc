@@ -179,7 +179,7 @@ TEST_F(ConsoleTest, CountsRejectedCallsAsErrors) {
 }
 
 TEST_F(ConsoleTest, MarksSumsThatLackAMember) {
-  other_->Signal(SIGSTOP);
+  ASSERT_TRUE(other_->Pause());
   browser_.Open(Url());
   EXPECT_TRUE(Until("/\u2265[^]*no data from " + AddressOf(names_.dialler) +
                     "/.test($('rate').parentNode.innerText)"));

@@ -204,9 +204,9 @@ TEST(ServerSpanExport, NamesItsService_AndWarnsOfAFileThatIsNamedLikeACollector)
 TEST_F(WatchingCalls, Top_ReportsANodeThatHangs) {
   Terminal top({kGridctl, "top", "--remote", names_.dialler});
   ASSERT_TRUE(top.Shows("sorted by calls", kLimit)) << top.shown();
-  other_->Signal(SIGSTOP);
+  ASSERT_TRUE(other_->Pause());
   EXPECT_TRUE(top.Shows("still trying", kLimit)) << top.shown();
-  other_->Signal(SIGCONT);
+  other_->Resume();
   EXPECT_TRUE(top.Shows("counted from now on", kLimit)) << top.shown();
 }
 
@@ -247,10 +247,10 @@ TEST_F(WatchingCalls, Trace_WhoseReaderStandsStill_HoldsUpNoCall_AndSaysWhatItMi
     Echo("first");
     return trace.WaitForOutput("OK", std::chrono::milliseconds(200));
   }));
-  trace.Signal(SIGSTOP);
+  ASSERT_TRUE(trace.Pause());
   const Result load = Gridctl({"bench", "--rate", "5000", "--duration", "3s"});
   EXPECT_EQ(load.status, 0) << load.err;
-  trace.Signal(SIGCONT);
+  trace.Resume();
   EXPECT_TRUE(trace.WaitForStderr("calls missed", kLimit)) << trace.err();
 }
 
