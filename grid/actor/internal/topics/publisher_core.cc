@@ -380,9 +380,13 @@ void PublisherCore::UpdateVanished() {
     if (audience_.InGroup(*subscriber->target))
       workers.emplace(GroupOf(subscriber->target->target.name, segments), nullptr);
   }
-  // Prefer a receiver, and then the worker that has gone last, because the wait for others may have ended.
-  const auto rank = [this](const TopicSubscriber& one) {
-    return std::tuple(StandingOf(one) < Standing::kExcused, IsAway(one), DepartureOf(one).at);
+  // Prefer a receiver. Among them, prefer one with waiting jobs, which later ones must not overtake, and
+  // then the one that has gone last, because the wait for others may have ended.
+  const auto rank = [this](TopicSubscriber& one) {
+    const Standing standing = StandingOf(one);
+    return std::tuple(standing < Standing::kExcused,
+                      standing < Standing::kOverdue && one.queue.HasKept(), IsAway(one),
+                      DepartureOf(one).at);
   };
   const std::set<SubscriberPtr> addressed(addressed_.begin(), addressed_.end());
   vanished_.clear();
