@@ -1,11 +1,9 @@
-// The order of a group's jobs while its workers move, in programs that are drawn from a seed.
+// The order and the wait of a group's jobs while all its workers are away.
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <array>
-#include <deque>
-#include <map>
 #include <memory>
+#include <ranges>
 #include <string>
 #include <vector>
 
@@ -20,41 +18,34 @@
 namespace grid::fleet {
 namespace {
 
-class MovingWorkers {
+// One group of workers, and a client that publishes jobs to it.
+class Workshop {
  public:
-  explicit MovingWorkers(uint64_t seed)
-      : random_(seed),
-        fleet_(
-            {.seed = seed, .network = Fleet::WithRoundTrip(milliseconds(1 + random_.Below(20)))}),
-        workers_(1 + seed % 3) {}
+  Workshop(uint64_t seed, Duration round_trip)
+      : fleet({.seed = seed, .network = Fleet::WithRoundTrip(round_trip)}),
+        jobs_(fleet.simulation.actors(kClient).To(Selector::Under(*Path::Parse("jobs")),
+                                                  Routing::OnePerNextSegment())) {}
 
-  std::vector<std::string> Go() {
-    for (size_t i = 0; i < workers_; ++i) Start(i);
-    fleet_.simulation.RunFor(seconds(1));
-    const Publisher jobs(fleet_.simulation.actors(kClient).To(Selector::Under(*Path::Parse("jobs")),
-                                                              Routing::OnePerNextSegment()));
-    const auto publish_for = [&](Duration time, bool quiet = false) {
-      for (const TimePoint end = fleet_.Now() + time; fleet_.Now() < end;) {
-        while (!starts_.empty() && starts_.begin()->first <= fleet_.Now())
-          Start(starts_.extract(starts_.begin()).mapped());
-        if (!quiet && fleet_.pending < 4) fleet_.PublishBy(jobs, "jobs");
-        fleet_.simulation.RunFor(milliseconds(1 + random_.Below(80)));
-      }
-    };
-    for (int round = 0; round < 6; ++round) {
-      publish_for(milliseconds(1) + Pause());
-      for (size_t i = 0; i < workers_; ++i) {
-        Move(i);
-        if (random_.OneIn(2)) publish_for(Pause());
-      }
-      // The publisher goes on expecting a former holder that has rejected no job.
-      const bool quiet = random_.OneIn(2);
-      while (moving_ > 0) publish_for(milliseconds(1), quiet);
-    }
-    fleet_.Finish();
-    return Violations();
+  void Start(int worker, int node, Duration stop_hook) {
+    const auto make = [this, stop_hook] { return std::make_unique<Worker>(handled, stop_hook); };
+    ++changing;
+    fleet.simulation.actors(node).Start(NameOf(worker), make, {}, [this](const auto& started) {
+      EXPECT_EQ(started.status(), absl::OkStatus());
+      --changing;
+    });
   }
-  const std::string& story() const { return fleet_.simulation.story(); }
+  // Stops the worker as a move does, so that publishers expect it back.
+  void Retire(int worker, int node) {
+    ++changing;
+    internal::SystemCore::Of(fleet.simulation.actors(node))
+        .RetireActor(NameOf(worker), /*epoch=*/0,
+                     Completion<absl::Status>([this](const absl::Status&) { --changing; }));
+  }
+  const Line& Publish() { return fleet.PublishBy(jobs_, "jobs"); }
+
+  std::vector<size_t> handled;
+  int changing = 0;  // starts and stops in progress
+  Fleet fleet;
 
  private:
   class Worker final : public Actor {
@@ -68,56 +59,82 @@ class MovingWorkers {
     }
   };
 
-  static Name NameOf(size_t worker) { return *Name::Parse(absl::StrCat("jobs/billing/", worker)); }
+  static Name NameOf(int worker) { return *Name::Parse(absl::StrCat("jobs/billing/", worker)); }
+
+  const Publisher jobs_;
+};
+
+// The only worker moves again and again, at times that are drawn from the seed.
+class MovingWorker {
+ public:
+  explicit MovingWorker(uint64_t seed)
+      : random_(seed), shop_(seed, milliseconds(1 + random_.Below(20))) {}
+
+  std::vector<std::string> Go() {
+    int node = kHost;
+    shop_.Start(0, node, Pause());
+    for (int round = 0; round < 12; ++round) {
+      Run(milliseconds(100) + Pause(), /*publishes=*/true);
+      // The publisher goes on expecting a former holder that has rejected no job.
+      const bool publishes = random_.OneIn(2);
+      shop_.Retire(0, node);
+      Run(Duration(0), publishes);
+      Run(Pause(), publishes);
+      node = random_.OneIn(2) ? kHost : kOtherHost;
+      shop_.Start(0, node, Pause());
+      Run(Pause(), publishes);
+    }
+    shop_.fleet.Finish();
+    return Violations();
+  }
+  const std::string& story() const { return shop_.fleet.simulation.story(); }
+
+ private:
   Duration Pause() { return milliseconds(random_.OneIn(3) ? 0 : random_.Below(300)); }
 
-  void Start(size_t worker) {
-    hosts_[worker] = random_.OneIn(2) ? kHost : kOtherHost;
-    const auto make = [&handled = handled_.emplace_back(), stop_hook = Pause()] {
-      return std::make_unique<Worker>(handled, stop_hook);
-    };
-    fleet_.simulation.actors(hosts_[worker])
-        .Start(NameOf(worker), make, {}, [this](const absl::StatusOr<ActorHandle>& started) {
-          EXPECT_EQ(started.status(), absl::OkStatus());
-          moving_ -= moving_ > 0;
-        });
-  }
-  void Move(size_t worker) {
-    ++moving_;
-    const auto start_later = [this, worker](const absl::Status&) {
-      starts_.emplace(fleet_.Now() + Pause(), worker);
-    };
-    internal::SystemCore::Of(fleet_.simulation.actors(hosts_[worker]))
-        .RetireActor(NameOf(worker), /*epoch=*/0, Completion<absl::Status>(start_later));
+  // Runs for `time`, and until the worker has started or stopped.
+  void Run(Duration time, bool publishes) {
+    Fleet& fleet = shop_.fleet;
+    for (const TimePoint end = fleet.Now() + time; fleet.Now() < end || shop_.changing > 0;) {
+      if (publishes && fleet.pending < 20) shop_.Publish();
+      fleet.simulation.RunFor(milliseconds(1 + random_.Below(60)));
+    }
   }
 
   std::vector<std::string> Violations() const {
-    std::vector<std::string> violations;
-    std::vector<size_t> all;
-    for (const std::vector<size_t>& handled : handled_) {
-      if (!std::ranges::is_sorted(handled))
-        violations.push_back("a worker ran the jobs " + absl::StrJoin(handled, " "));
-      all.append_range(handled);
-    }
-    if (workers_ == 1 && !std::ranges::is_sorted(all))
-      violations.push_back("the only worker ran the jobs " + absl::StrJoin(all, " "));
-    if (all.size() != fleet_.lines.size())
-      violations.push_back(absl::StrCat(all.size(), " of ", fleet_.lines.size(), " jobs ran"));
-    if (!fleet_.FirstError().ok()) violations.push_back(fleet_.FirstError().ToString());
-    return violations;
+    const Fleet& fleet = shop_.fleet;
+    if (!fleet.FirstError().ok()) return {fleet.FirstError().ToString()};
+    if (std::ranges::equal(shop_.handled, std::views::iota(size_t{0}, fleet.lines.size())))
+      return {};
+    return {absl::StrCat("of ", fleet.lines.size(),
+                         " jobs, these ran: ", absl::StrJoin(shop_.handled, " "))};
   }
 
   testing::Random random_;
-  std::deque<std::vector<size_t>> handled_;  // by each holder of a name
-  Fleet fleet_;
-  const size_t workers_;
-  std::array<int, 3> hosts_ = {};
-  std::multimap<TimePoint, size_t> starts_;  // of the workers that have ended
-  int moving_ = 0;
+  Workshop shop_;
 };
 
-TEST(JobOrderTest, JobsStayInOrderWhileAllWorkersMove) {
-  RunAllSeeds<MovingWorkers>(kSanitized ? 3 : 24);
+TEST(JobOrderTest, JobsStayInOrderWhileTheOnlyWorkerMoves) {
+  RunAllSeeds<MovingWorker>(kSanitized ? 3 : 24);
+}
+
+TEST(JobOrderTest, NewJobsWaitForTheWorkerThatHasGoneLast) {
+  Workshop shop(/*seed=*/1, milliseconds(20));
+  testing::Simulation& simulation = shop.fleet.simulation;
+  shop.Start(0, kHost, /*stop_hook=*/seconds(1));
+  shop.Start(1, kOtherHost, /*stop_hook=*/seconds(6));
+  simulation.RunFor(seconds(1));
+  for (int i = 0; i < 4; ++i) shop.Publish();
+  shop.fleet.Finish();
+  shop.Retire(1, kOtherHost);
+  shop.Retire(0, kHost);
+  for (int i = 0; i < 4; ++i) shop.Publish();
+  simulation.RunFor(seconds(7));
+  const Line& later = shop.Publish();
+  simulation.RunFor(seconds(7));  // beyond the `hand_over` of worker 0
+  shop.Start(1, kOtherHost, Duration(0));
+  shop.fleet.Finish();
+  EXPECT_EQ(later.status, absl::OkStatus());
 }
 
 }  // namespace

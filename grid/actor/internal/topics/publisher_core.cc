@@ -380,13 +380,12 @@ void PublisherCore::UpdateVanished() {
     if (audience_.InGroup(*subscriber->target))
       workers.emplace(GroupOf(subscriber->target->target.name, segments), nullptr);
   }
-  // Prefer a receiver. Among them, prefer one with waiting jobs, which later ones must not overtake, and
-  // then the one that has gone last, because the wait for others may have ended.
+  // Prefer a receiver, and then the worker that has gone last, because the wait for others may have ended.
+  // All holders of a name share that time. Prefer the one with jobs, so that later ones queue behind them.
   const auto rank = [this](TopicSubscriber& one) {
-    const Standing standing = StandingOf(one);
-    return std::tuple(standing < Standing::kExcused,
-                      standing < Standing::kOverdue && one.queue.HasKept(), IsAway(one),
-                      DepartureOf(one).at);
+    const TimePoint gone = DepartureOf(one).at;
+    return std::tuple(StandingOf(one) < Standing::kExcused, IsAway(one), gone,
+                      gone <= Now() && one.queue.HasKept());
   };
   const std::set<SubscriberPtr> addressed(addressed_.begin(), addressed_.end());
   vanished_.clear();
