@@ -38,8 +38,6 @@ inline constexpr MessageType<std::string, int64_t> kRunShell{"run-shell"};
 // Forks a child that waits, and responds with its id. With a signal's number it sends that at once, and
 // responds with the child's status.
 inline constexpr MessageType<std::string, int64_t> kForkChild{"fork-child"};
-// Registers an exit handler, which prints the text, or hangs without one.
-inline constexpr MessageType<std::string, std::string> kAtExit{"at-exit"};
 // To whoever is below the path that is sent.
 inline constexpr MessageType<std::string, std::string> kCallOn{"call-on"};
 inline constexpr MessageType<std::string> kSendOn{"send-on"};
@@ -58,6 +56,9 @@ class Worker final : public Actor {
 
   explicit Worker(const StartArguments& arguments) : arguments_(arguments) {
     if (!Parameter("_hook").empty()) BeforeStop([this](ActorContext&) { return Save(); });
+    if (Parameter("_exit") == "say")
+      std::atexit([] { std::fputs("the exit handler ran\n", stderr); });
+    if (Parameter("_exit") == "hang") std::atexit([] { Hang(); });
     On(kRunShell, [](const std::string& command, ActorContext&) -> absl::StatusOr<int64_t> {
       return std::system(command.c_str());
     });
@@ -72,11 +73,6 @@ class Worker final : public Actor {
       kill(child, std::stoi(signal));
       waitpid(child, &status, 0);
       return status;
-    });
-    On(kAtExit, [](const std::string& text, ActorContext&) -> Text {
-      static const std::string kept = text;
-      std::atexit([] { kept.empty() ? Hang() : void(std::fprintf(stderr, "%s\n", kept.c_str())); });
-      return text;
     });
     On(kEcho, [](const std::string& text, ActorContext&) -> Text { return text; });
     On(kRepeat, [](const std::string& text, ActorContext&) -> Text {

@@ -207,8 +207,9 @@ TEST_F(IsolatedProcessesTest, AForkedChildHidesNeitherACrashNorAStop) {
 TEST_F(IsolatedProcessesTest, ExitHandlersRunAfterAnOrderlyStopButNotAfterALostLease) {
   for (const bool orderly : {true, false}) {
     Make();
-    const auto cell = Start("1", {.fenced_stop_hook = !orderly}, {{"_hook", "save"}});
-    ASSERT_TRUE(world_->Ask(*cell, kAtExit, "the exit handler ran").ok());
+    // Send no message: its handler outlasts the response, and a lost lease that interrupts it skips the hook.
+    const auto cell =
+        Start("1", {.fenced_stop_hook = !orderly}, {{"_hook", "save"}, {"_exit", "say"}});
     auto stopped = world_->Stopped(*cell);
     asio::post(world_->io(), [this, cell, orderly] {
       if (orderly) return cell->Stop(StopMode::kAfterCurrent);
@@ -223,8 +224,7 @@ TEST_F(IsolatedProcessesTest, ExitHandlersRunAfterAnOrderlyStopButNotAfterALostL
 
 TEST_F(IsolatedProcessesTest, AHangingExitHandlerIsKilledAndFailsTheStop) {
   Make({.stop = seconds(2)});
-  const auto cell = Start("1", {}, {{"_hook", "save"}});
-  ASSERT_TRUE(world_->Ask(*cell, kAtExit).ok());
+  const auto cell = Start("1", {}, {{"_hook", "save"}, {"_exit", "hang"}});
   auto stopped = world_->Stopped(*cell);
   cell->Stop(StopMode::kAfterCurrent);
   const absl::Status why = stopped.get();
