@@ -381,7 +381,8 @@ void PublisherCore::UpdateVanished() {
       workers.emplace(GroupOf(subscriber->target->target.name, segments), nullptr);
   }
   // Prefer a receiver, and then the worker that has gone last, because the wait for others may have ended.
-  // All holders of a name share that time. Prefer the one with jobs, so that later ones queue behind them.
+  // Break a tie in favor of the worker with waiting jobs, so that new jobs can't overtake those. Ties are
+  // common, because all former holders of a name have the same time of departure.
   const auto rank = [this](TopicSubscriber& one) {
     const TimePoint gone = DepartureOf(one).at;
     return std::tuple(StandingOf(one) < Standing::kExcused, IsAway(one), gone,
