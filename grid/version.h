@@ -2,6 +2,6 @@
 #ifndef GRID_GRID_VERSION_H_
 #define GRID_GRID_VERSION_H_
 
-#define GRID_VERSION "0.12.0"
+#define GRID_VERSION "0.13.0"
 
 #endif  // GRID_GRID_VERSION_H_

@@ -1,5 +1,5 @@
 // The program of tools/soak --compare: it runs a plan on a simulated cluster, and prints the results
-// as JSON. It may use only the public API of release 0.12.0.
+// as JSON. It may use only the public API of the last release.
 //
 //   soak_cluster version
 //   soak_cluster streams SEED <PLAN       as in group_streams.h

@@ -1,5 +1,5 @@
 // The program of tools/soak --network: a storage server and its callers, with default options. It
-// may use only the API of release 0.12.0.
+// may use only the API of the last release.
 //
 //   soak_network serve URL rpc|actors                 serves until it is killed
 //   soak_network call URL rpc|actors PEERS LIMIT_MS   calls; with 0 peers, it serves and calls itself

@@ -30,7 +30,6 @@ constexpr OwnHandler kOwnHandlers[] = {
     {reserved::kStopActor, kStop, true},
     {reserved::kDeliverMany, kSend, true},
     {reserved::kDrainMember, kDrain, true},
-    {reserved::kStartIsolated, kStart, true},
     {reserved::kReregisterNames, kRegister},
     {reserved::kDescribeCluster, kDiscover, true},
     {reserved::kTopicStream, kPublish, true},

@@ -21,7 +21,6 @@ inline constexpr HandlerId kStartActor = Own(232);
 inline constexpr HandlerId kStopActor = Own(233);
 inline constexpr HandlerId kDeliverMany = Own(234);  // a message to several actors
 inline constexpr HandlerId kDrainMember = Own(235);
-inline constexpr HandlerId kStartIsolated = Own(236);    // start an actor in a process of its own
 inline constexpr HandlerId kReregisterNames = Own(237);  // after a failover
 inline constexpr HandlerId kDescribeCluster = Own(238);  // describe the cluster, or join it
 inline constexpr HandlerId kTopicStream = Own(239);      // the messages of one publisher

@@ -163,10 +163,7 @@ std::map<std::string, internal::SettingDifference> DifferencesOf(const ClusterRe
   for (const MemberReport& member : reports.members) {
     if (is_outside && !is_plain(member)) continue;
     if (!members.contains(member.member) && &member != &reports.members.front()) continue;
-    const internal::DirectoryReport& directory = member.directory;
-    settings[member.member] = directory.settings;
-    settings[member.member].insert(directory.newer_settings.begin(),
-                                   directory.newer_settings.end());
+    settings[member.member] = member.directory.settings;
   }
   return internal::DescribeDifferences(settings, reports.is_public);
 }

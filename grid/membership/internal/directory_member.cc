@@ -12,8 +12,7 @@ namespace {
 constexpr std::chrono::milliseconds kLargeViewPause{300};
 constexpr size_t kMaxWatches = 1'000;
 
-// Returns nothing for an entry under another member's name, or below a member's name. Release 0.12.0
-// registers `down` names there.
+// Returns nothing for an entry under another member's name, or below a member's name.
 std::optional<Member> MemberOf(const Entry& entry) {
   if (entry.name.size() != Name::kMinSegments ||
       entry.name.key() != SegmentOf(entry.member).value_or(""))

@@ -22,7 +22,7 @@ constexpr size_t kMaxNamedMembers = 3;
 // all of them one by one, and gossip takes its time.
 constexpr int kLastingDifference = 3;
 constexpr char kRulesSetting[] = "rules";
-// Release 0.12.0 writes this before `rules`.
+// Version 1 of the attribute has this before `rules`.
 constexpr char kNewerSettingsMark[] = ") ";
 
 // A simulation must not depend on the files of its process.

@@ -1,7 +1,7 @@
 // The settings that must agree among the members of a cluster, and the search for differences. None of
 // them is secret.
 //
-//   certificate=no, directory=hosted, token=yes, "/var/lib/shop/state"=5f0c9d1e22ab7310) rules=no
+//   certificate=no, directory=hosted, rules=no, token=yes, "/var/lib/shop/state"=5f0c9d1e22ab7310
 #ifndef GRID_GRID_NODE_OPTIONS_COMPARED_SETTINGS_H_
 #define GRID_GRID_NODE_OPTIONS_COMPARED_SETTINGS_H_
 

@@ -35,7 +35,7 @@ struct TraceQuestion {
   uint64_t most = 2'000;     // calls that wait for the reader; more are missed
   // They become spans. A call that has a trace is then chosen by its sampled flag, not by `one_of`.
   bool spans = false;
-  bool confirm = false;    // the first message is empty; release 0.12.0 ignores this field
+  bool confirm = false;    // the first message is empty
   bool is_public = false;  // the problems have only the kinds of errors; not sent
   MSGPACK_DEFINE_MAP(of_all, handler, peer, only_errors, slower_than_us, larger_than, one_of, most,
                      spans, confirm);

@@ -48,7 +48,7 @@ struct HearTopic {
   bool confirm = false;  // an empty first message says that the publishers know of the listener
   // A slow reader delays the publishers, and misses nothing.
   bool lossless = false;
-  bool gaps = false;  // asks for HeardMessage::gap; release 0.12.0 ignores this field
+  bool gaps = false;  // asks for HeardMessage::gap
   MSGPACK_DEFINE_MAP(path, confirm, lossless, gaps);
 };
 struct HeardMessage {

@@ -86,10 +86,9 @@ struct DirectoryReport {
   std::map<std::string, std::string> settings = {};  // ComparedSettings
   std::optional<PublicTexts> public_texts = {};      // none without a DirectoryReporter
   std::map<std::string, int64_t> departed_ms = {};   // GossipMembership::Departed
-  std::map<std::string, std::string> newer_settings = {};  // `rules`, as release 0.12.0 sends it
   MSGPACK_DEFINE_MAP(leader, voters, problem, watches_interrupted, watches_silent, strangers,
                      discovery, limits, wait_seconds, successors, absent, etcd_problem, settings,
-                     public_texts, departed_ms, newer_settings);
+                     public_texts, departed_ms);
 };
 // From the AdminOptions of the member's program.
 struct ProgramReport {

@@ -158,7 +158,6 @@ std::vector<Row> Rows() {
       {232, "start", "OM", Calls(in::kActorStart, {.name = "demo/absent/1"})},
       {233, "stop", "OM", Calls(in::kActorStop, {.name = "demo/echo/absent"})},
       {234, "publish", "COM", Delivers(in::kActorDeliverMany, Publication{1, 1, 1})},
-      {236, "start isolated", "OM", Calls(in::kActorStartIsolated, {.name = "demo/absent/1"})},
       {237, "re-register", "OM", Calls(in::kDirectoryReregister, {})},
       {238, "describe", "COM", Calls(in::kDescribe, {})},
       {238, "join", "OM", Calls(in::kDescribe, {.join = "https://127.0.0.1:1"})},

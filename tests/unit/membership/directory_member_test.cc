@@ -233,7 +233,6 @@ TEST_F(DirectoryMemberTest, ALargeListIsPublishedWholeInFewViews) {
   EXPECT_LT(View(all[0])->number, 50u);
 }
 
-// Release 0.12.0 registers the second name when it declares a member down.
 TEST_F(DirectoryMemberTest, OtherEntriesBelowThePathAreNoMembers) {
   Process a = Start("http://a"), b = Start("http://b");
   Run(seconds(1));

@@ -62,9 +62,9 @@ TEST(ClusterStatusTest, NamesSettingsThatDiffer_ButNotThoseThatAreMissingOrOfAnO
 TEST(ClusterStatusTest, ADifferenceInAccessRulesIsAWarning_WhosePublicTextNamesNoMember) {
   internal::MemberReports told = Told();
   const std::vector<std::string> usual = ProblemsOf(Report(), told);
-  told.members[0].directory.newer_settings = {{"rules", "yes"}, {"later", "1"}};
+  told.members[0].directory.settings = {{"rules", "yes"}, {"later", "1"}};
   EXPECT_THAT(ClusterStatusText(Report(), kNow, told), Not(HasSubstr("differ")));
-  told.members[2].directory.newer_settings = {{"rules", "no"}, {"later", "2"}};
+  told.members[2].directory.settings = {{"rules", "no"}, {"later", "2"}};
   EXPECT_EQ(ProblemsOf(Report(), told), usual);
   const std::string lead = "warning: members differ in whether they have access rules ";
   EXPECT_THAT(ClusterStatusText(Report(), kNow, told), HasSubstr(lead + "(no at http://c:1, "));

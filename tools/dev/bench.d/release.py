@@ -9,7 +9,7 @@ import shutil
 import subprocess
 from collections.abc import Callable, Collection
 
-COMMIT = "b6e049e8"
+COMMIT = "c5254ebc"
 VERSION = "0.12.0"
 
 

@@ -15,7 +15,7 @@ from run_results import Result, Results, combine
 from workloads import Workload
 
 # Release 0.12.0.
-RELEASES = ["b6e049e8"]
+RELEASES = ["c5254ebc"]
 # A class near its timeout can succeed once by luck. A miss counts only against so many runs of a release.
 CONFIRMING_RUNS = 3
 

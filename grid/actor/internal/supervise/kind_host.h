@@ -58,7 +58,7 @@ class KindHost {
   absl::Status Add(const KindTable& kinds);
   KindHostStats Stats() const;
 
-  // Registers handlers 232, 233 and 236. Errors: those of Registrar::RegisterSingle.
+  // Registers handlers 232 and 233. Errors: those of Registrar::RegisterSingle.
   absl::Status Serve(Registrar& registrar);
   // From now on every start is refused with `why`, usually kUnavailable, as rejected. This is the
   // first step of stopping. Stops are still served.

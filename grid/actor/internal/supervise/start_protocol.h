@@ -1,5 +1,5 @@
 // StartMessage, StopMessage, DrainAnswer: how members start and stop actors on other members, and
-// ask them to drain: the handlers 232, 233, 235 and 236 of the library's own, and their messages.
+// ask them to drain: the handlers 232, 233 and 235 of the library's own, and their messages.
 // MemberDrain serves 235, KindHost the others.
 //
 // The outcome travels in the reply, so that "already running at ..." is an answer like "started",
@@ -113,9 +113,6 @@ absl::Status StatusOf(const Answer& answer, const std::string& member) {
 inline constexpr SingleHandler<StartMessage, StartAnswer> kActorStart{reserved::kStartActor};
 inline constexpr SingleHandler<StopMessage, StopAnswer> kActorStop{reserved::kStopActor};
 inline constexpr SingleHandler<NoPayload, DrainAnswer> kMemberDrain{reserved::kDrainMember};
-// As kActorStart. Release 0.12.0 sends the starts of isolated actors here.
-inline constexpr SingleHandler<StartMessage, StartAnswer> kActorStartIsolated{
-    reserved::kStartIsolated};
 
 }  // namespace grid::internal
 

@@ -103,8 +103,7 @@ struct TopicAck {
   // The next message of each of these has failed. The slot is gone, and its later messages were
   // not executed, so the publisher can retry without breaking the order.
   std::vector<SlotFailure> failed = {};
-  bool takes_meta = true, sends_receipts = true;  // release 0.12.0 reads them
-  MSGPACK_DEFINE_ARRAY(done, failed, takes_meta, sends_receipts);
+  MSGPACK_DEFINE_ARRAY(done, failed);
 };
 
 struct TopicMessage {
