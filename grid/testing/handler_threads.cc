@@ -5,7 +5,6 @@
 #include <boost/asio/execution.hpp>
 #include <boost/asio/post.hpp>
 #include <chrono>
-#include <condition_variable>
 #include <fstream>
 #include <string>
 #include <utility>
@@ -13,6 +12,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "handlers/blocking_call.h"
+#include "handlers/internal/steady_condition.h"
 
 namespace grid::testing::internal {
 namespace {
@@ -133,7 +133,7 @@ class HandlerThreads::Turns final : public BlockingTurns,
   const std::chrono::milliseconds thread_wait_;
 
   std::mutex mutex_;  // guards all below
-  std::condition_variable changed_;
+  grid::internal::SteadyCondition changed_;
   pid_t thread_ = 0;  // none yet
   bool has_turn_ = false;
   bool woken_ = false;  // it is to have the next turn

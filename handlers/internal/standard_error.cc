@@ -13,7 +13,6 @@
 #include <cerrno>
 #include <chrono>
 #include <climits>
-#include <condition_variable>
 #include <cstdlib>
 #include <deque>
 #include <mutex>
@@ -24,6 +23,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
 #include "handlers/internal/resources.h"
+#include "handlers/internal/steady_condition.h"
 
 namespace grid::internal {
 namespace {
@@ -186,7 +186,7 @@ class LineBuffer {
   const LineBuffer* of_parent_ =
       nullptr;  // may be locked; kept so that it is not reported as a leak
   std::mutex mutex_;
-  std::condition_variable drained_;
+  SteadyCondition drained_;
   std::deque<Entry> lines_ ABSL_GUARDED_BY(mutex_);
   size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t unreported_ ABSL_GUARDED_BY(mutex_) = 0;  // dropped lines

@@ -212,3 +212,32 @@ def test_a_free_threaded_python_gets_an_import_error() -> None:
     """tools/check python also runs a real one."""
     done = subprocess.run([sys.executable, "-c", "import sys; sys.abiflags = 't'; import grid"], capture_output=True)
     assert b"ImportError: grid does not support a free-threaded build" in done.stderr
+
+
+def test_ctrl_c_works_after_a_step_of_the_wall_clock(tmp_path, monkeypatch):
+    # The clock reads an hour ahead of the kernel's, as if it stepped back just after each reading.
+    (tmp_path / "clock.cc").write_text("""
+        #include <sys/syscall.h>
+        #include <time.h>
+        #include <unistd.h>
+        extern "C" int clock_gettime(clockid_t clock, timespec* now) noexcept {
+          const int result = syscall(SYS_clock_gettime, clock, now);
+          if (clock == CLOCK_REALTIME) now->tv_sec += 3600;
+          return result;
+        }""")
+    subprocess.run(["g++", "-shared", "-fPIC", "-nostdlib", "clock.cc", "-o", "clock.so"], cwd=tmp_path, check=True)
+    monkeypatch.setenv("LD_PRELOAD", str(tmp_path / "clock.so"))
+    with script("""
+        import os, threading
+        def interrupt(_):
+            os.kill(os.getpid(), signal.SIGINT)
+            threading.Event().wait()
+        node = grid.Node(local=sys.argv[1], directory="none")
+        node.handle(grid.Handler(1))(interrupt)
+        node.__enter__()
+        try:
+            grid.Client(node.name).call(grid.Handler(1), timeout=600)
+        except KeyboardInterrupt:
+            print("interrupted")
+        """, free_address()) as program:
+        program.await_output("interrupted")

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <boost/asio/io_context.hpp>
 #include <chrono>
-#include <condition_variable>
 #include <cstdlib>
 #include <deque>
 #include <fstream>
@@ -25,6 +24,7 @@
 #include "grid/loop/io_strand.h"
 #include "grid/transport/http_client.h"
 #include "handlers/internal/resources.h"
+#include "handlers/internal/steady_condition.h"
 #include "handlers/retry.h"
 
 namespace grid::admin {
@@ -240,7 +240,7 @@ class SpanCollector final : public SpanOutput {
   const std::string target_;  // in no message, because its query may have a key
 
   std::mutex mutex_;
-  std::condition_variable changed_;
+  internal::SteadyCondition changed_;
   std::deque<TracedCall> queue_;
   size_t dropped_ = 0;  // for lack of room, and not yet in lost_
   Phase phase_ = Phase::kRunning;

@@ -9,8 +9,9 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include <condition_variable>
 #include <mutex>
+
+#include "handlers/internal/steady_condition.h"
 
 namespace grid::python {
 
@@ -55,7 +56,7 @@ class Port {
  private:
   int descriptor_ = -1;  // only the reader sets it
   std::mutex mutex_;
-  std::condition_variable filled_;
+  internal::SteadyCondition filled_;
   std::vector<Event> events_;
 };
 

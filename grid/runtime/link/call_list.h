@@ -6,7 +6,6 @@
 #define GRID_GRID_RUNTIME_LINK_CALL_LIST_H_
 
 #include <chrono>
-#include <condition_variable>
 #include <functional>
 #include <map>
 #include <mutex>
@@ -15,6 +14,7 @@
 #include "absl/base/thread_annotations.h"
 #include "grid/calls_in_flight.h"
 #include "handlers/handler_table.h"
+#include "handlers/internal/steady_condition.h"
 
 namespace grid {
 
@@ -50,7 +50,7 @@ class CallList {
   const bool library_;
   const TimePoint now_;
   std::mutex mutex_;
-  std::condition_variable finished_;
+  internal::SteadyCondition finished_;
   std::multimap<std::pair<bool, TimePoint>, CallInFlight> oldest_ ABSL_GUARDED_BY(mutex_);
   CallsInFlight result_ ABSL_GUARDED_BY(mutex_);
   std::function<void(CallsInFlight)> done_ ABSL_GUARDED_BY(mutex_);  // null: finished

@@ -403,7 +403,7 @@ void WorkerPool::Work(Workers::iterator self) {
   const Current current(this);
   std::unique_lock lock(mutex_);
   while (self->spare && !stopping_) {
-    if (self->wake->wait_for(lock, options_.keep_idle) == std::cv_status::timeout &&
+    if (!self->wake->wait_for(lock, options_.keep_idle) &&
         (workers_.size() <= options_.scheduler.threads ||
          (growth_.ok() && spares_.size() > SparesFor(workers_.size()))))
       break;
@@ -457,12 +457,7 @@ void WorkerPool::Monitor() {
     const auto has_work = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
       return watching_ || !ended_.empty() || stopping_ || watchdog_due_;
     };
-    // Wait without a deadline, because a libstdc++ that converts one to the wall clock overflows.
-    if (next_check == Clock::time_point::max()) {
-      watch_.wait(lock, has_work);
-    } else {
-      watch_.wait_until(lock, next_check, has_work);
-    }
+    watch_.wait_until(lock, next_check, has_work);
     Workers ended;
     ended.swap(ended_);
     std::string trouble;

@@ -35,7 +35,6 @@
 #include <atomic>
 #include <boost/asio/any_io_executor.hpp>
 #include <chrono>
-#include <condition_variable>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -56,6 +55,7 @@
 #include "grid/base/log.h"
 #include "grid/runtime/io/process_mark.h"
 #include "grid/runtime/scheduler/scheduler.h"
+#include "handlers/internal/steady_condition.h"
 
 namespace grid {
 
@@ -163,7 +163,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
 
     std::thread thread;
     // Shared, as it is notified without the lock, when the worker may have ended.
-    std::shared_ptr<std::condition_variable> wake = std::make_shared<std::condition_variable>();
+    std::shared_ptr<internal::SteadyCondition> wake = std::make_shared<internal::SteadyCondition>();
     bool spare = true;    // it is in spares_
     bool wanted = false;  // it was taken from idle_
     bool lent = false;    // an I/O thread has its place
@@ -172,7 +172,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
   using Workers = std::list<Worker>;
   // What is to be done once the lock is released.
   struct Due {
-    std::shared_ptr<std::condition_variable> wake;
+    std::shared_ptr<internal::SteadyCondition> wake;
     size_t posts = 0;  // to the executor
     Scheduler::Rejections rejected;
   };
@@ -225,7 +225,7 @@ class WorkerPool final : public std::enable_shared_from_this<WorkerPool> {
 
   std::thread monitor_;
   ProcessMark monitor_process_;
-  std::condition_variable watch_;
+  internal::SteadyCondition watch_;
   bool watching_ ABSL_GUARDED_BY(mutex_) = false;  // tasks wait: the monitor looks again and again
   uint64_t looks_ ABSL_GUARDED_BY(mutex_) = 0;
   size_t shortages_ ABSL_GUARDED_BY(mutex_) = 0;  // tasks found no idle worker, since the last look
