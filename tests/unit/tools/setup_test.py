@@ -134,6 +134,12 @@ class AptLockTest(FakeMachine):
         self.assertEqual(self.calls(), ["update", "sleep 5", "update", "sleep 5", "update", "install"])
         self.assertFalse((self.root / "build/env.sh").exists())
 
+    def test_an_etcd_that_debian_did_not_install_stays(self) -> None:
+        self.fake_apt("update", "", 0)
+        self.assertIn(" etcd-server", self.run_tool("setup", 0))
+        self.fake("etcd")
+        self.assertNotIn("etcd", self.run_tool("setup", 0))
+
     def test_install_waits_for_each_of_its_locks(self) -> None:
         for lock in INSTALL_LOCKS:
             (self.root / "calls").write_text("")
