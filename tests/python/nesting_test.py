@@ -32,23 +32,62 @@ class Log(grid.Actor):
         return grid.context().metadata
 
 
-def test_nested_calls_streams_and_messages_inherit_the_metadata(member: grid.Node) -> None:
-    @member.handle(grid.Handler(1, "outer"))
-    def outer(_: None) -> object:
+def test_only_calls_through_the_own_node_inherit_the_metadata(member: grid.Node) -> None:
+    call = grid.Handler(3, "call")
+
+    @member.handle(grid.Handler(1, "own"))
+    def own(_: None) -> object:
         grid.context().metadata["user"] = object()  # no text, so it stays here
-        return [client.call("call", metadata={"b": "own"}), next(client.stream("stream")),
-                member.actor("a/log/1").call("metadata")]
+        return [member.group().call(call, metadata={"b": "own"}), member.actor("a/log/1").call("metadata")]
+
+    @member.handle(grid.Handler(4, "other"))
+    def other(_: None) -> object:
+        return [client.call(call), next(client.stream("stream")), client.group().call(call),
+                cluster.group().call(call), cluster.actor("a/log/1").call("metadata")]
+
+    @member.handle(grid.Handler(5, "passed"))
+    def passed(_: None) -> object:
+        metadata = grid.context().metadata
+        return [client.call(call, metadata=metadata), cluster.actor("a/log/1").call("metadata", metadata=metadata)]
 
     @member.handle(grid.Handler(2, "stream"))
     def stream(_: None) -> Iterator[object]:
         yield grid.context().metadata
 
-    member.handle(grid.Handler(3, "call"))(lambda _: grid.context().metadata)
+    member.handle(call)(lambda _: grid.context().metadata)
     member.host("a/log", Log)
-    with member, grid.Client(member.name) as client:
+    with member, grid.Client(member.name) as client, grid.Node(members=[member.name]) as cluster:
         given = {"a": "1", "b": "2"}
-        assert client.call("outer", metadata=given) == [{"a": "1", "b": "own"}, given, given]
+        assert client.call("own", metadata=given) == [{"a": "1", "b": "own"}, given]
+        assert client.call("other", metadata=given) == [{}] * 5
+        assert client.call("passed", metadata=given) == [given] * 2
         assert client.call("call") == {}
+
+
+def test_a_task_that_outlives_its_handler_inherits_no_metadata_and_no_trace(member: grid.Node) -> None:
+    orders: asyncio.Queue[asyncio.Future[object]] = asyncio.Queue()
+    tasks, seen, write = [], [], grid.Handler(2, "write")
+
+    async def write_orders() -> None:
+        while True:
+            written = await orders.get()
+            written.set_result(await member.group().aio.call(write))
+
+    @member.handle(grid.Handler(1, "order"))
+    async def order(_: None) -> int:
+        if not tasks:
+            tasks.append(asyncio.create_task(write_orders()))
+        orders.put_nowait(written := asyncio.get_running_loop().create_future())
+        await written
+        return 1
+
+    member.handle(write)(lambda _: seen.append((grid.context().metadata, grid.context()._trace)))
+    with member, grid.Client(member.name) as client:
+        parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+        gridctl("call", "--remote", member.name, "order", "--traceparent", parent, "--metadata", "tenant=ann")
+        client.call("order", metadata={"tenant": "bob"})
+        assert seen == [({"tenant": "ann"}, parent), ({}, "")]
+        tasks[0].get_loop().call_soon_threadsafe(tasks[0].cancel)
 
 
 def test_a_stream_and_its_reader_outlive_the_deadline_of_their_handler(member: grid.Node, client: grid.Client) -> None:
