@@ -48,9 +48,10 @@ class LeveledLog final : public LogSink {
 };
 
 struct AdminOptions {
-  // HOST:PORT of the admin port, which speaks plain HTTP. If it is beyond loopback, or has `hosts` or
-  // `origins`, the pages that show members, names, clients and calls need the token of `token_file`.
-  // The exception is a manager with `insecure` that has neither credentials nor such a token.
+  // HOST:PORT of the admin port, which speaks plain HTTP. The pages that show members, names, clients
+  // and calls need the token of `token_file`. Without that file, they serve only local readers of a port
+  // on loopback that has neither `hosts` nor `origins`, or all if the manager is `insecure` and has no
+  // credentials.
   // Empty: no port; gridctl and Admin::Respond work without one.
   std::string address = {};
   // A file with the token that lets the console and clients drain, add and remove members, stop

@@ -68,7 +68,10 @@ Response Status(const Asked& asked) {
 // Serves a page that shows members, names, clients or calls.
 Response Confidential(const Asked& asked, Response (*serve)(const Asked&)) {
   const PageRequest& request = asked.request;
-  if (!request.exposed || IsOpenOnPurpose(asked.subject.manager(), asked.operations.has_token()))
+  if (request.arrival == Arrival::kMounted) return serve(asked);
+  // Ask local readers for the token too, because a proxy can look like one.
+  if (!asked.operations.has_token() &&
+      (request.arrival == Arrival::kLocal || IsOpenOnPurpose(asked.subject.manager())))
     return serve(asked);
   // The console first asks without a token, which is no attempt to log.
   if (!request.token.empty() &&

@@ -4,9 +4,11 @@
 #include <boost/beast/core/string.hpp>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "grid/base/escape.h"
+#include "grid/base/host_url.h"
 #include "grid/base/text.h"
 #include "grid/transport/origin.h"
 #include "grid/transport/upgrade.h"
@@ -39,6 +41,18 @@ std::string PageRequest::Text(std::string_view key) const {
 uint64_t PageRequest::Number(std::string_view key) const {
   uint64_t number = 0;
   return absl::SimpleAtoi(Text(key), &number) ? number : 0;
+}
+
+bool IsForwarded(const AdminHttpRequest& request) {
+  // ReadPageRequest refuses the names of other machines, but no IP address.
+  const absl::StatusOr<HostUrl> url =
+      ParseHostUrl("http://" + std::string(request[http::field::host]));
+  if (url.ok() && IsIpAddress(url->host) && !IsLoopbackHost(url->host)) return true;
+  return std::ranges::any_of(request, [](const auto& field) {
+    const std::string name = absl::AsciiStrToLower(std::string(field.name_string()));
+    return name == "forwarded" || name == "via" || name == "x-real-ip" ||
+           name.starts_with("x-forwarded-");
+  });
 }
 
 std::variant<PageRequest, Page> ReadPageRequest(const AdminHttpRequest& request,

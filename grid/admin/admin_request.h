@@ -23,6 +23,12 @@ struct Page {
   std::function<boost::asio::awaitable<std::string>()> parts = {};
 };
 
+enum class Arrival {
+  kMounted,  // through the program's own server, which has its own login
+  kLocal,    // at a port that only this machine reaches, and without a sign of a proxy
+  kExposed,
+};
+
 struct PageRequest {
   bool post = false;  // otherwise GET or HEAD
   std::string path = {};
@@ -30,7 +36,7 @@ struct PageRequest {
   std::string token = {};  // of "Authorization: Bearer"
   std::string body = {};
   std::string from = {};  // the sender's IP address
-  bool exposed = false;   // it has arrived at a port that IsExposed
+  Arrival arrival = Arrival::kExposed;
 
   // The decoded value of `key` in the query; empty if it is missing.
   std::string Text(std::string_view key) const;
@@ -52,7 +58,10 @@ inline bool IsExposed(bool only_loopback, const AllowedSites& sites) {
 
 using AdminHttpRequest = boost::beast::http::request<boost::beast::http::string_body>;
 
-// The request without `from` and `exposed`, or the page that refuses it.
+// Whether a proxy or a relay has passed `request` on, as far as its header shows that.
+bool IsForwarded(const AdminHttpRequest& request);
+
+// The request without `from` and `arrival`, or the page that refuses it.
 std::variant<PageRequest, Page> ReadPageRequest(const AdminHttpRequest& request,
                                                 const AllowedSites& allowed);
 

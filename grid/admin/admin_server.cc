@@ -228,12 +228,12 @@ class AdminServerImpl final : public AdminServer {
   }
 
   asio::awaitable<Page> Ask(const Request& request, const AllowedSites& allowed,
-                            const std::string& from, bool exposed) {
+                            const std::string& from, Arrival arrival) {
     std::variant<PageRequest, Page> read = ReadPageRequest(request, allowed);
     if (Page* const refusal = std::get_if<Page>(&read)) co_return std::move(*refusal);
     PageRequest& asked = std::get<PageRequest>(read);
     asked.from = from;
-    asked.exposed = exposed;
+    asked.arrival = arrival;
     Page page = co_await handler_(asked);
     if (page.parts != nullptr && endless_.size() + endless_mounted_ >= kMaxEndlessPages) {
       page = {.status = 503,
@@ -253,7 +253,9 @@ class AdminServerImpl final : public AdminServer {
       if (evictable_.remove(connection) > 0) evictable_.push_back(connection);
       const std::string from =
           connection->channel.socket().remote_endpoint(error).address().to_string();
-      Page page = co_await Ask(parser.get(), allowed_, from, exposed_);
+      const bool exposed = exposed_ || IsForwarded(parser.get());
+      Page page =
+          co_await Ask(parser.get(), allowed_, from, exposed ? Arrival::kExposed : Arrival::kLocal);
       if (closing_) co_return;
       if (page.parts != nullptr) {
         evictable_.remove(connection);
@@ -273,7 +275,7 @@ class AdminServerImpl final : public AdminServer {
               .body = absl::StrCat("the request is too large: the limits are ", kMaxBody,
                                    " bytes for the body, and ", kMaxField, " for a field\n")};
     if (request.has_value())
-      page = co_await Ask(*request, allowed_mounted_, mounted.from, /*exposed=*/false);
+      page = co_await Ask(*request, allowed_mounted_, mounted.from, Arrival::kMounted);
     const bool is_head = mounted.method == "HEAD";
     bool more = page.parts != nullptr && !is_head;
     ++endless_mounted_;

@@ -75,13 +75,13 @@ NodeStats Subject::Stats() const {
   return node_ != nullptr ? node_->Stats() : NodeStats{.manager = manager_.Stats()};
 }
 
-bool IsOpenOnPurpose(const Manager& manager, bool has_admin_token) {
+bool IsOpenOnPurpose(const Manager& manager) {
   const auto core = internal::CoreAccess::Of(manager);
   const ManagerOptions& options = core->context().options;
-  // A client has the credentials that its servers require.
+  // Count a client's certificate as credentials too, because its servers require it.
   const bool has_credentials = core->context().credentials.AreRequired() ||
                                (options.client && !options.tls.certificate_file.empty());
-  return options.insecure && !has_credentials && !has_admin_token;
+  return options.insecure && !has_credentials;
 }
 
 }  // namespace grid::admin

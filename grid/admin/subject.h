@@ -16,9 +16,9 @@
 
 namespace grid::admin {
 
-// Whether an exposed admin port shows every page without the admin token: only for an `insecure`
-// manager that has neither credentials nor such a token.
-bool IsOpenOnPurpose(const Manager& manager, bool has_admin_token);
+// Whether an exposed admin port that has no admin token shows every page: only for an `insecure`
+// manager without credentials.
+bool IsOpenOnPurpose(const Manager& manager);
 
 class Subject {
  public:

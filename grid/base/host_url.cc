@@ -188,6 +188,13 @@ bool IsIpAddress(const std::string& text) {
   return inet_pton(AF_INET, text.c_str(), &parsed) == 1 || ReadIpv6(text).has_value();
 }
 
+bool IsLoopbackHost(const std::string& host) {
+  if (!IsIpAddress(host)) return host == "localhost" || host.ends_with(".localhost");
+  // A connection to the unspecified address also leads to loopback.
+  return host.starts_with("127.") || host.starts_with("::ffff:127.") || host == "::1" ||
+         host == "0.0.0.0" || host == "::";
+}
+
 absl::Status CheckDialAddress(const std::string& address) {
   if (UnixPathOf(address).has_value()) return ParseHostUrl(address).status();
   if (address.empty() || IsIpAddress(address)) return absl::OkStatus();

@@ -54,6 +54,9 @@ absl::StatusOr<ListenAddress> ParseListenAddress(std::string_view text);
 // OK for an empty text, an IP address or a Unix socket: where a host may be dialled.
 absl::Status CheckDialAddress(const std::string& address);
 bool IsIpAddress(const std::string& text);
+// Whether HostUrl::host means the caller's own machine, wherever that is. No name is resolved, because
+// a machine often maps its own public name to loopback.
+bool IsLoopbackHost(const std::string& host);
 
 // "host:port" or the Unix socket of a node's name: its default address to listen on.
 absl::StatusOr<std::string> ListenAddressOf(std::string_view name);

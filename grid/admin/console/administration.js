@@ -68,6 +68,7 @@ $("unlock").onsubmit = async event => {
   const focused = $("unlock").contains(document.activeElement);
   document.body.classList.add("unlocked");
   if (focused) $("target").focus();
+  if (guarded) refresh();
 };
 $("lock").onclick = () => {
   lock();

@@ -2,6 +2,7 @@
 "use strict";
 
 let failure = "";  // why the page is stale
+let nextRefresh;   // its timer
 
 function say(tone, text) {
   $("verdict").className = tone;
@@ -59,7 +60,8 @@ async function refresh() {
     fail("can't show the node's response; reload the page");
     throw thrown;
   } finally {
-    setTimeout(refresh, 2000);
+    clearTimeout(nextRefresh);
+    nextRefresh = setTimeout(refresh, 2000);
   }
 }
 

@@ -37,7 +37,7 @@ absl::Status CheckNode(NodeOptions options, const AdminOptions& admin, LogSink& 
   Node node(std::move(options));
   absl::Status status = node.Check();
   if (status.ok() && !admin.address.empty() && admin.token_file.empty() &&
-      !IsOpenOnPurpose(node.manager(), /*has_admin_token=*/false) &&
+      !IsOpenOnPurpose(node.manager()) &&
       IsExposed(internal::IsLocalAddress(admin.address),
                 {.hosts = admin.hosts, .origins = admin.origins})) {
     log.Log(LogLevel::kWarning,

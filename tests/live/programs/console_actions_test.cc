@@ -6,7 +6,7 @@ namespace {
 
 using ::testing::HasSubstr;
 
-TEST_F(ConsoleTest, ChangesTheLogLevelOnlyAtTheButton_ByKeyboard) {
+TEST_F(GuardedConsoleTest, ChangesTheLogLevelOnlyAtTheButton_ByKeyboard) {
   browser_.Open(Url(), {.width = 400});
   ASSERT_TRUE(Until("$('token').checkVisibility()"));
   browser_.Evaluate(
@@ -15,7 +15,7 @@ TEST_F(ConsoleTest, ChangesTheLogLevelOnlyAtTheButton_ByKeyboard) {
       "$('token').focus()");
   browser_.Type("s\u00e9same");
   browser_.Press(Browser::kEnter);
-  ASSERT_TRUE(Until("$('level').checkVisibility()"));
+  ASSERT_TRUE(Until("$('level').checkVisibility() && $('target').value !== ''"));
   EXPECT_EQ(browser_.Evaluate("document.activeElement.id"), "target");
   browser_.Evaluate("$('level').focus()");
   for (int i = 0; i < 4; ++i) browser_.Press(Browser::kArrowDown);
@@ -29,7 +29,7 @@ TEST_F(ConsoleTest, ChangesTheLogLevelOnlyAtTheButton_ByKeyboard) {
                     RowWith("members", AddressOf(names_.dialler)) + ".includes('info')"));
 }
 
-TEST_F(ConsoleTest, ClearsTheChoiceOfAMemberThatHasGone) {
+TEST_F(GuardedConsoleTest, ClearsTheChoiceOfAMemberThatHasGone) {
   ASSERT_TRUE(OpenUnlocked());
   browser_.Evaluate("$('target').value = '" + names_.dialler + "'");
   EndOther();
@@ -42,33 +42,35 @@ TEST_F(ConsoleTest, ClearsTheChoiceOfAMemberThatHasGone) {
   EXPECT_TRUE(Says("choose a member first"));
 }
 
-TEST_F(ConsoleTest, SaysThatAStopNeedsTheToken_AndOffersItOnlyForActors) {
-  ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/counter/1"}).status == 0; }));
-  ASSERT_TRUE(WaitUntil(
-      [&] { return Http(names_.other, "GET", "/names.json").find("till") != std::string::npos; }));
+TEST_F(ConsoleTest, SaysThatAStopNeedsAnAdminToken) {
+  ASSERT_TRUE(StartActor("demo/counter/1"));
   browser_.Open(Url());
-  ASSERT_TRUE(Shows("names", "till"));
-  const std::string hint = "$('names').parentNode.innerText.includes('needs the admin token')";
-  EXPECT_EQ(browser_.Evaluate(hint), true);
-  Unlock("s\u00e9same");
-  ASSERT_TRUE(Shows("names", "stop"));
-  EXPECT_EQ(browser_.Evaluate(hint), false);
+  EXPECT_TRUE(Until("$('names').parentNode.innerText.includes('needs an admin token')"));
+}
+
+TEST_F(GuardedConsoleTest, OffersAStopOnlyForActors) {
+  ASSERT_TRUE(StartActor("demo/counter/1"));
+  ASSERT_TRUE(WaitUntil([&] { return NamesPage().contains("till"); }));
+  ASSERT_TRUE(OpenUnlocked());
+  ASSERT_TRUE(Shows("names", "till") && Shows("names", "stop"));
+  EXPECT_EQ(browser_.Evaluate("$('names').parentNode.innerText.includes('admin token')"), false);
   EXPECT_EQ(browser_.Evaluate("[...$('names').querySelectorAll('button')].map(one => "
                               "one.ariaLabel).join()"),
             "Stop demo/counter/1");
 }
 
-TEST_F(ConsoleTest, ChangesAnotherMember_OnlyWithTheToken) {
+TEST_F(GuardedConsoleTest, ChangesAnotherMember_OnlyWithTheToken) {
   EXPECT_THAT(Http(names_.other, "POST", "/operate"), HasSubstr(" 403 "));
   EXPECT_THAT(Http(names_.other, "GET", "/operate"), HasSubstr(" 405 "));
   ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/counter/1"}).status == 0; }));
   browser_.Open(Url(), {.width = 390});
-  ASSERT_TRUE(Until("$('target').options.length === 3 && document.querySelector('#names button')"));
+  ASSERT_TRUE(Shows("verdict", "needs the admin token"));
   Unlock("sesame");
   EXPECT_TRUE(Says("wrong admin token"));
   EXPECT_EQ(browser_.Evaluate("$('drain').checkVisibility()"), false);
   Unlock("s\u00e9same");
   ASSERT_TRUE(Until("$('drain').checkVisibility()"));
+  ASSERT_TRUE(Until("$('target').options.length === 3 && document.querySelector('#names button')"));
 
   browser_.Evaluate("window.confirm = () => true; $('target').value = '" + names_.dialler + "'");
   browser_.Evaluate("$('level').value = 'error'; $('set').click()");
@@ -84,7 +86,7 @@ TEST_F(ConsoleTest, ChangesAnotherMember_OnlyWithTheToken) {
 }
 
 // Four members without a directory; the first serves the page.
-TEST_F(ConsoleTest, ListsAndStopsActors_AfterItsOwnMemberWasDrained) {
+TEST_F(GuardedConsoleTest, ListsAndStopsActors_AfterItsOwnMemberWasDrained) {
   ASSERT_TRUE(StartActor("demo/counter/1"));
   ASSERT_TRUE(OpenUnlocked());
   browser_.Evaluate("window.confirm = () => true; $('drain').click()");
@@ -98,7 +100,7 @@ TEST_F(ConsoleTest, ListsAndStopsActors_AfterItsOwnMemberWasDrained) {
   EXPECT_EQ(browser_.Evaluate("$('unnamed').textContent"), "");
 }
 
-TEST_F(ConsoleTest, WarnsOfTheLimitOfAStop_AndShowsAKillAsAFailure) {
+TEST_F(GuardedConsoleTest, WarnsOfTheLimitOfAStop_AndShowsAKillAsAFailure) {
   ASSERT_TRUE(StartActor("demo/sleeper/7"));
   const Arguments ask = {kGridctl,    "ask", "demo/sleeper/7", "200000",
                          "--timeout", "4m",  "--remote",       names_.node};
@@ -114,7 +116,7 @@ TEST_F(ConsoleTest, WarnsOfTheLimitOfAStop_AndShowsAKillAsAFailure) {
   EXPECT_THAT(node_->err(), HasSubstr(": failed: demo/sleeper/7 was killed"));
 }
 
-TEST_F(ConsoleTest, MovesTheFocusToTheNextRow_AfterAStopByKeyboard) {
+TEST_F(GuardedConsoleTest, MovesTheFocusToTheNextRow_AfterAStopByKeyboard) {
   for (const char* actor : {"demo/counter/1", "demo/counter/2"}) ASSERT_TRUE(StartActor(actor));
   ASSERT_TRUE(OpenUnlocked());
   ASSERT_TRUE(PressStop("demo/counter/1"));
@@ -122,7 +124,7 @@ TEST_F(ConsoleTest, MovesTheFocusToTheNextRow_AfterAStopByKeyboard) {
   EXPECT_EQ(browser_.Evaluate("document.activeElement.ariaLabel"), "Stop demo/counter/2");
 }
 
-TEST_F(ConsoleTest, BlamesItsOwnNode_IfThatIsDownDuringAnAction) {
+TEST_F(GuardedConsoleTest, BlamesItsOwnNode_IfThatIsDownDuringAnAction) {
   ASSERT_TRUE(OpenUnlocked());
   browser_.Evaluate("$('target').value = '" + names_.dialler + "'");
   node_->Signal(SIGKILL);

@@ -32,7 +32,7 @@ TEST_F(ConsoleTest, ShowsWhatHappens) {
   EXPECT_THAT(browser_.errors(), IsEmpty());
 }
 
-TEST_F(ConsoleTest, SaysSinceWhenItIsStale_AndThatTheCallsCannotBeListed) {
+TEST_F(GuardedConsoleTest, SaysSinceWhenItIsStale_AndThatTheCallsCannotBeListed) {
   ASSERT_TRUE(OpenUnlocked());
   node_->Signal(SIGKILL);
   node_->Wait(kLimit);
@@ -44,7 +44,7 @@ TEST_F(ConsoleTest, SaysSinceWhenItIsStale_AndThatTheCallsCannotBeListed) {
   browser_.SaveScreenshot(ProgramPath("../screenshots/console-stale.png"));
 }
 
-TEST_F(ConsoleTest, ListsTheActorAndTheMessageTypeOfACallInFlight) {
+TEST_F(GuardedConsoleTest, ListsTheActorAndTheMessageTypeOfACallInFlight) {
   ASSERT_TRUE(WaitUntil([&] { return Gridctl({"start", "demo/sleeper/7"}).status == 0; }));
   const Process ask(
       {kGridctl, "ask", "demo/sleeper/7", "200000", "--timeout", "4m", "--remote", names_.node});

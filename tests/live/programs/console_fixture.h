@@ -74,18 +74,15 @@ class ConsoleTest : public ToolsTest {
     StartOther();
     ASSERT_NE(other_, nullptr);
     // Before that the page asks for names in vain, and the browser counts that as an error.
-    ASSERT_TRUE(WaitUntil([&] {
-      return Http(names_.other, "GET", "/names.json").find(names_.dialler) != std::string::npos;
-    }));
+    ASSERT_TRUE(WaitUntil([&] { return NamesPage().contains(names_.dialler); }));
   }
   Arguments NodeArguments() override {
-    WriteFile(dir_.File("token"), "s\u00e9same\n");
-    return Cluster(names_.dialler) + Arguments{"--local",
-                                               names_.node,
-                                               "--admin",
-                                               "127.0.0.1:" + PortOf(names_.other),
-                                               "--admin-token-file",
-                                               dir_.File("token")};
+    return Cluster(names_.dialler) +
+           Arguments{"--local", names_.node, "--admin", AddressOf(names_.other)};
+  }
+  std::string NamesPage() const {
+    return Http(names_.other, "GET", "/names.json",
+                "Host: localhost\r\nAuthorization: Bearer s\u00e9same\r\n");
   }
   // The flags by which a member finds the other one.
   virtual Arguments Cluster(const std::string& peer) { return {"--peer", peer}; }
@@ -97,13 +94,6 @@ class ConsoleTest : public ToolsTest {
   bool Until(const std::string& condition) { return browser_.Until(condition, kLimit); }
   bool Shows(const std::string& id, const std::string& text) {
     return Until("$('" + id + "').innerText.includes('" + text + "')");
-  }
-  bool OpenUnlocked() {
-    browser_.Open(Url());
-    if (!Until("$('target').textContent.includes('" + AddressOf(names_.dialler) + "')"))
-      return false;
-    Unlock("s\u00e9same");
-    return Until("$('drain').checkVisibility()");
   }
   bool Says(const std::string& text) {
     return Until("$('said').textContent.includes('" + text + "')");
@@ -130,6 +120,28 @@ class ConsoleTest : public ToolsTest {
   std::unique_ptr<Process> other_;
   Browser browser_;
 };
+
+// The first member has an admin token, without which its page shows nothing.
+class GuardedConsoleTest : public ConsoleTest {
+ protected:
+  Arguments NodeArguments() override {
+    WriteFile(dir_.File("token"), "s\u00e9same\n");
+    return ConsoleTest::NodeArguments() + Arguments{"--admin-token-file", dir_.File("token")};
+  }
+  bool OpenUnlocked() {
+    browser_.Open(Url());
+    if (!Shows("verdict", "needs the admin token")) return false;
+    Unlock("s\u00e9same");
+    return Until("$('drain').checkVisibility() && $('target').textContent.includes('" +
+                 AddressOf(names_.dialler) + "')");
+  }
+};
+
+// Matches the browser's errors if these are only the refusals of the page before it was unlocked.
+inline auto OnlyRefusedWhileLocked() {
+  return ::testing::Each(
+      ::testing::AllOf(::testing::HasSubstr("403"), ::testing::HasSubstr("cluster.json")));
+}
 
 }  // namespace grid::live
 

@@ -31,7 +31,7 @@ TEST(SecuredConsole, AsksForTheAdminToken_AndThenShowsNamesAndCalls) {
 }
 
 // The members know each other only through etcd.
-class ConsoleOnEtcdTest : public ConsoleTest {
+class ConsoleOnEtcdTest : public GuardedConsoleTest {
  protected:
   Arguments Cluster(const std::string&) override {
     return {"--directory", "etcd://" + etcd_.address()};
@@ -50,7 +50,7 @@ TEST_F(ConsoleOnEtcdTest, StopsAnActor_AndKeepsItsNamesWhileEtcdIsDown) {
   EXPECT_EQ(browser_.Evaluate("$('members').innerText.includes('leader')"), false);
   ASSERT_TRUE(PressStop("demo/counter/1"));
   ASSERT_TRUE(Until("!names.names.some(({name}) => name === 'demo/counter/1')"));
-  EXPECT_THAT(browser_.errors(), IsEmpty());
+  EXPECT_THAT(browser_.errors(), OnlyRefusedWhileLocked());
   etcd_.Kill();
   EXPECT_TRUE(Shows("problems", "etcd is unreachable"));
   EXPECT_TRUE(Shows("names", "till"));
@@ -69,9 +69,7 @@ class ConsoleWithoutDirectoryTest : public ToolsTest {
     }
   }
   Arguments NodeArguments() override {
-    WriteFile(dir_.File("token"), "sesame\n");
-    return ArgumentsOf(names_.node) +
-           Arguments{"--admin", AddressOf(names_.other), "--admin-token-file", dir_.File("token")};
+    return ArgumentsOf(names_.node) + Arguments{"--admin", AddressOf(names_.other)};
   }
   Arguments ArgumentsOf(const std::string& local) const {
     Arguments arguments = {"--local", local, "--directory", "none"};
@@ -123,14 +121,17 @@ TEST_F(ConsoleWithoutDirectoryTest, SaysHealthy_WithTheTimeOfItsFigures) {
 }
 
 TEST_F(ConsoleWithoutDirectoryTest, OffersNoNamesAndNoDrain) {
+  WriteFile(dir_.File("token"), "sesame\n");
+  node_ = nullptr;
+  node_ = StartNode(NodeArguments() + Arguments{"--admin-token-file", dir_.File("token")});
   browser_.Open(Url());
-  ASSERT_TRUE(Until("$('target').options.length === 5"));
+  ASSERT_TRUE(Until("$('token').checkVisibility()"));
   browser_.Evaluate("$('token').value = 'sesame'; $('unlock').requestSubmit()");
-  ASSERT_TRUE(Until("$('level').checkVisibility()"));
+  ASSERT_TRUE(Until("$('target').options.length === 5 && $('level').checkVisibility()"));
   EXPECT_EQ(browser_.Evaluate("['names', 'kinds', 'drain'].some(id => $(id).checkVisibility())"),
             false);
   // A request for names.json would show here as a 404.
-  EXPECT_THAT(browser_.errors(), IsEmpty());
+  EXPECT_THAT(browser_.errors(), OnlyRefusedWhileLocked());
 }
 
 TEST_F(ConsoleWithoutDirectoryTest, ShowsTheProgramAsText_AndOmitsEmptyColumns) {

@@ -153,7 +153,8 @@ TEST_F(HungDiskTest, ANodeWithoutAFreeWorkerReportsItsCallsAndLimits) {
   ASSERT_EQ(node_->Start(), absl::OkStatus());
   ASSERT_TRUE(Hang(node_->manager().Connection(names_.node)));
   EXPECT_TRUE(WaitUntil([&] { return StatusHas("limit max_names (1)"); }));
-  EXPECT_THAT(Http(names_.other, "GET", "/cluster.json"), HasSubstr("limit max_names (1)"));
+  EXPECT_THAT(Http(names_.other, "GET", "/cluster.json", "Authorization: Bearer sesame\r\n"),
+              HasSubstr("limit max_names (1)"));
   EXPECT_THAT(Gridctl({"calls", "--json", "--admin-token-file", token_file_}).out,
               HasSubstr(R"("subroute":"disk7")"));
 }

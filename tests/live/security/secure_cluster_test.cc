@@ -249,9 +249,9 @@ TEST_F(SecureClusterTest, EachAdminRoute_WithAndWithoutTheAdminToken) {
   StartServer();
   // The admin port has no TLS: there a client, a member and a stranger are the same.
   const std::map<std::string, bool> needs_token = {
-      {"/healthz", false}, {"/readyz", false},  {"/metrics", false},      {"/status.json", false},
-      {"/", false},        {"/console", false}, {"/cluster.json", false}, {"/names.json", false},
-      {"/calls", false},   {"/operate", true},  {"/in-flight.json", true}};
+      {"/healthz", false}, {"/readyz", false},  {"/metrics", false},      {"/status.json", true},
+      {"/", false},        {"/console", false}, {"/cluster.json", true},  {"/names.json", true},
+      {"/calls", true},    {"/operate", true},  {"/in-flight.json", true}};
   const std::string listed = Body(Http(names_.other, "GET", "/absent"));
   std::set<std::string> routes =
       absl::StrSplit(listed.substr(listed.find('/')), absl::ByAnyChar(" \n"), absl::SkipEmpty());
@@ -349,7 +349,8 @@ TEST_F(SecureClusterTest, ACertificateThatExpiresSoonIsReported_UntilItIsRenewed
   const auto status = [&] { return Gridctl("operator-ops", {"status"}).out; };
   EXPECT_TRUE(node_->WaitForStderr(warning, kLimit));
   EXPECT_TRUE(WaitUntil([&] { return status().find(warning) != std::string::npos; }));
-  EXPECT_THAT(Http(names_.other, "GET", "/cluster.json"), HasSubstr(warning));
+  EXPECT_THAT(Http(names_.other, "GET", "/cluster.json", "Authorization: Bearer admins\r\n"),
+              HasSubstr(warning));
   install("member-127.0.0.1", "IP:127.0.0.1", {-300, kDay / 2});
   EXPECT_TRUE(WaitUntil([&] { return status().find("expires") == std::string::npos; }));
   EXPECT_THAT(status(), Not(HasSubstr("expired")));

@@ -146,7 +146,9 @@ TEST_F(WaysInTest, AnExposedAdminPortNeedsItsToken) {
   const Arguments admin_token = {"--admin-token-file", Saved("admin", "sesame")},
                   insecure = {"--insecure"};
   const std::pair<Arguments, bool> nodes[] = {
-      {local + admin_token + Token(), true},
+      {local + Token(), true},
+      {local + admin_token + Token(), false},
+      {local + insecure + admin_token, false},
       {local + admin_token + Arguments{"--admin-host", "admin.test"}, false},
       {local + Arguments{"--allow-origin", "https://admin.test"}, false},
       {outer, false},
@@ -160,6 +162,22 @@ TEST_F(WaysInTest, AnExposedAdminPortNeedsItsToken) {
       EXPECT_THAT(Http(plain_.other, "HEAD", path),
                   StartsWith(open ? "HTTP/1.1 200" : "HTTP/1.1 403"));
     EXPECT_THAT(Http(plain_.other, "HEAD", "/metrics"), StartsWith("HTTP/1.1 200"));
+  }
+}
+
+TEST_F(WaysInTest, ALoopbackAdminPortIsExposedToAForwardedRequest) {
+  const auto node = StartNode({"--local", plain_.node, "--admin", AddressOf(plain_.other)});
+  const auto get = [&](const char* path, const std::string& fields) {
+    return Http(plain_.other, "HEAD", path, fields + "\r\n");
+  };
+  for (const char* local :
+       {"Host: localhost:1", "Host: 127.0.0.2", "Host: [::1]:1", "Host: 0.0.0.0:1"})
+    EXPECT_THAT(get("/status.json", local), StartsWith("HTTP/1.1 200")) << local;
+  for (const char* forwarded : {"Host: 192.0.2.1:9100", "Host: [2001:db8::1]",
+                                "Forwarded: for=192.0.2.1", "x-forwarded-for: 192.0.2.1",
+                                "X-Forwarded-Proto: https", "X-Real-IP: 192.0.2.1", "Via: 1.1 a"}) {
+    EXPECT_THAT(get("/status.json", forwarded), StartsWith("HTTP/1.1 403")) << forwarded;
+    EXPECT_THAT(get("/metrics", forwarded), StartsWith("HTTP/1.1 200")) << forwarded;
   }
 }
 
