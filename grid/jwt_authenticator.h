@@ -37,7 +37,7 @@ struct JwtOptions {
   // The first secret signs tokens and every secret is accepted, so pass two during a rotation. Set
   // either `secrets` or `secret_file`. The file has one secret on each line, and is read again when
   // it changes (TokenFileOptions). A secret should be random and as long as the algorithm's digest:
-  // 32 or 64 bytes.
+  // 32 or 64 bytes. One below 32 bytes causes a warning, except in the settings for MinIO.
   std::vector<std::string> secrets = {};
   std::string secret_file = {};
 
@@ -53,11 +53,12 @@ struct JwtOptions {
   bool check_subject = true;
   // The subject of this node's tokens; empty: the manager's own name.
   std::string subject = {};
-  // Subjects that are accepted besides the host's name. The claim accessKey counts as well as sub.
+  // Subjects that are accepted besides the host's name. For these, the claim accessKey counts as well
+  // as sub. It names a host only in a token without sub.
   std::vector<std::string> subjects = {};
 
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
-  std::shared_ptr<LogSink> log = nullptr;  // for a secret file that can't be read; null: DefaultLog
+  std::shared_ptr<LogSink> log = nullptr;  // for warnings about the secrets; null: DefaultLog
 };
 
 // An error names the invalid option or file. Errors of CheckToken name the JWT claim that failed.

@@ -54,6 +54,13 @@ absl::StatusOr<EnvFile> EnvFile::Parse(const std::string& file, const std::strin
                        "NAME=VALUE", value.has_value() ? "" : "; check its quotes"));
     }
     line.value = *value;
+    const auto first = std::ranges::find(parsed.lines_, line.name, &Line::name);
+    if (first->value != line.value) {
+      return absl::InvalidArgumentError(
+          absl::StrCat(file, ":", parsed.lines_.size(), ": ", line.name,
+                       " is listed twice, with different values; remove this line or line ",
+                       first - parsed.lines_.begin() + 1));
+    }
   }
   return parsed;
 }
@@ -74,10 +81,10 @@ absl::Status EnvFile::Set(const std::string& name, const std::string& value) {
     return absl::InvalidArgumentError(
         absl::StrCat(name, ": a context can't store line breaks, or both kinds of quotes"));
   }
-  auto line =
-      std::find_if(lines_.begin(), lines_.end(), [&](const Line& one) { return one.name == name; });
-  if (line == lines_.end()) line = lines_.insert(line, Line{});
-  *line = {absl::StrCat(name, "=", written), name, value};
+  if (!std::ranges::contains(lines_, name, &Line::name)) lines_.push_back({"", name});
+  for (Line& line : lines_) {
+    if (line.name == name) line = {absl::StrCat(name, "=", written), name, value};
+  }
   return absl::OkStatus();
 }
 

@@ -15,11 +15,11 @@ class EnvFile {
  public:
   using Settings = std::map<std::string, std::string>;
 
-  // Every name must begin with `prefix`. kInvalidArgument names `file` and the line.
+  // Every name must begin with `prefix`, and may be repeated only with the same value. kInvalidArgument
+  // names `file` and the line.
   static absl::StatusOr<EnvFile> Parse(const std::string& file, const std::string& text,
                                        const std::string& prefix);
 
-  // Of a name that occurs twice, the first value counts.
   Settings settings() const;
   // kInvalidArgument if no line can hold `value`.
   absl::Status Set(const std::string& name, const std::string& value);

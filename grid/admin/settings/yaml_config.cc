@@ -59,7 +59,14 @@ bool MentionsSecurity(const std::string& text) {
 // Whether the wrong one of two values for `key` could open the node to strangers.
 bool GuardsTheNode(const std::string& key) {
   return MentionsSecurity(key) || key == "insecure" || key == "listen" || key == "admin" ||
-         key == "http-calls" || key.ends_with("-ca") || key.ends_with("-cert");
+         key == "http-calls" || key.starts_with("allow-") || key == "admin-host" ||
+         key.ends_with("-ca") || key.ends_with("-cert");
+}
+
+// Whether `later` lacks a value of `earlier`, which would stay in force although it is meant to go.
+bool Withdraws(const std::vector<std::string>& later, const std::vector<std::string>& earlier) {
+  return !std::ranges::all_of(
+      earlier, [&](const std::string& value) { return std::ranges::contains(later, value); });
 }
 
 // Whether a security setting is named anywhere in `root`, such as below a heading.
@@ -139,13 +146,13 @@ class Reader {
     const absl::StatusOr<std::string> key = KeyOf(at);
     if (!key.ok()) return key.status();
     const bool is_list = flags_.at(*key)->get_items_expected_max() > 1;
-    if (is_list && (value.IsNull() || (value.IsSequence() && value.size() == 0))) {
-      return absl::OkStatus();
-    }
-    const absl::StatusOr<std::vector<std::string>> values = ValuesOf(*key, at, value);
+    const bool is_empty = is_list && (value.IsNull() || (value.IsSequence() && value.size() == 0));
+    const absl::StatusOr<std::vector<std::string>> values =
+        is_empty ? std::vector<std::string>() : ValuesOf(*key, at, value);
     if (!values.ok()) return values.status();
     auto item = std::find_if(items_.begin(), items_.end(),
                              [&](const CLI::ConfigItem& one) { return one.name == *key; });
+    if (is_empty && item == items_.end()) return absl::OkStatus();
     if (later_ && (is_list || item == items_.end())) {
       for (const std::string& text : *values) {
         const std::string problem = ProblemWith(*flags_.at(*key), text);
@@ -155,7 +162,7 @@ class Reader {
     if (item == items_.end()) {
       item = items_.insert(item, CLI::ConfigItem());
       item->name = *key;
-    } else if (!is_list && GuardsTheNode(*key) && item->inputs != *values) {
+    } else if (GuardsTheNode(*key) && Withdraws(*values, item->inputs)) {
       return absl::AlreadyExistsError(
           file_.Wrong(at, *key + " is listed twice, with different values").message());
     } else {

@@ -244,6 +244,7 @@ bool ProvesAsMuch(const CallerIdentity& later, const CallerIdentity& earlier) {
   const std::vector<std::string>&has = later.alternative_names, &had = earlier.alternative_names;
   return later.role >= earlier.role &&
          (earlier.subject.empty() || later.subject == earlier.subject) &&
+         (earlier.jwt_subject.empty() || later.jwt_subject == earlier.jwt_subject) &&
          std::includes(has.begin(), has.end(), had.begin(), had.end());
 }
 

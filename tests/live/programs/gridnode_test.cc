@@ -201,6 +201,12 @@ TEST(Gridctl, AContextTakesCommentsAndQuotes_AndKeepsThem) {
   EXPECT_EQ(call().out, "x\n");
   WriteFile(file, "\nGRIDCTL_REMOTE=\"open\n");
   EXPECT_THAT(call().err, HasSubstr("shop.env:2: "));
+  const std::string former = "GRIDCTL_REMOTE=" + names.other + "\n";
+  WriteFile(file, former + "GRIDCTL_REMOTE=" + names.node);
+  EXPECT_THAT(call().err, HasSubstr("shop.env:2: GRIDCTL_REMOTE is listed twice, with different"));
+  WriteFile(file, former + former + "GRIDCTL_TOKEN_FILE=" + token);
+  ASSERT_EQ(RunProgram(gridctl + Arguments{"context", "shop", "--remote", names.node}).status, 0);
+  EXPECT_EQ(call().out, "x\n");
 }
 
 TEST(Gridnode, StartedTwiceItFails_AndThePeersHearNothing) {

@@ -4,6 +4,7 @@
 
 #include <boost/asio/use_future.hpp>
 
+#include "grid/jwt_authenticator.h"
 #include "grid/node.h"
 #include "grid/shared_listener.h"
 #include "grid/testing/capture_log.h"
@@ -131,6 +132,22 @@ TEST_F(TlsAccessTest, AClientCannotEvictOneWithAnotherCertificate) {
   Manager bob({.local = "teller", .client = true, .tls = Tls("bob"), .log = log_});
   EXPECT_FALSE(Accepts(server, bob, "name-taken"));
   EXPECT_EQ(server.Connections().at(0).tls_subject, "CN=alice,O=Grid Test");
+}
+
+TEST_F(TlsAccessTest, BehindAProxy_ASharedTokenCannotEvictTheBearerOfAJwt) {
+  const auto jwts = MakeJwtAuthenticator({.secrets = {std::string(32, 's')}}).value();
+  ManagerOptions options{
+      .local = names_.node, .authenticator = jwts, .tls = ServerTls(), .log = log_};
+  options.tls.allow_any_member_certificate = true;
+  options.client_authenticator = MakeStaticAuthenticator({"shared"});
+  Manager server(options);
+  ASSERT_TRUE(server.StartListening().ok());
+  const TlsFiles proxy = Tls("proxy");
+  Manager bearer(
+      {.local = "teller", .client = true, .authenticator = jwts, .tls = proxy, .log = log_});
+  ASSERT_TRUE(Accepts(server, bearer, "name-taken"));
+  Manager other({.local = "teller", .client = true, .token = "shared", .tls = proxy, .log = log_});
+  EXPECT_FALSE(Accepts(server, other, "name-taken"));
 }
 
 TEST_F(TlsAccessTest, AlternativeNamesArePartOfAnIdentity_AndProtectAClientsName) {

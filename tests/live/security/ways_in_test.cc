@@ -239,6 +239,10 @@ TEST_F(WaysInTest, ASecuritySettingWithTwoValuesIsRefused) {
                                      {"token-file", first, second},
                                      {"admin_token_file", first, second},
                                      {"tls-ca", pki_.ca_file(), files_.certificate},
+                                     {"allow-join", "['a:1']", "[]"},
+                                     {"allow-join", "['*']", "['a:1']"},
+                                     {"allow-origin", "https://a.test", ""},
+                                     {"admin-host", "[a.test, b.test]", "a.test"},
                                      {"listen", "127.0.0.1:7420", "127.0.0.2:7420"},
                                      {"admin", "127.0.0.1:7421", "127.0.0.2:7421"}};
   for (const auto& [key, one, other] : settings) {
@@ -252,6 +256,30 @@ TEST_F(WaysInTest, ASecuritySettingWithTwoValuesIsRefused) {
       EXPECT_THAT(check(one).err, Not(HasSubstr("different values"))) << key;
     }
   }
+}
+
+TEST_F(WaysInTest, ARepeatedListThatOnlyAddsValuesIsRead) {
+  for (const char* config :
+       {"allow-join: []\nallow-join: ['b:1']", "allow-join: ['a:1']\nallow-join: ['b:1', 'a:1']",
+        "peer: ['b:1']\npeer: []"}) {
+    const Result result =
+        Check(Arguments{"--local", plain_.node, "--config", Saved("c", config)} + Token());
+    EXPECT_LT(result.status, 2) << result.err;
+    EXPECT_THAT(result.out, HasSubstr("b:1"));
+  }
+}
+
+TEST_F(WaysInTest, CheckWarnsOfAShortJwtSecret_ButNotOfMinios) {
+  const auto check = [&](const char* flag, const std::string& text) {
+    return Check({"--local", plain_.node, flag, Saved("secret", text)});
+  };
+  const std::string enough(32, 'x'), less = enough.substr(1);
+  EXPECT_EQ(check("--jwt-secret-file", enough).status, 0);
+  EXPECT_EQ(check("--jwt-secret-file", enough + "\n" + less).status, 1);
+  EXPECT_THAT(check("--jwt-secret-file", less).err,
+              ::testing::AllOf(HasSubstr("fewer than 32 bytes"), Not(HasSubstr(less))));
+  EXPECT_EQ(check("--minio-credentials", "MINIO_ROOT_USER=a\nMINIO_ROOT_PASSWORD=password").status,
+            0);
 }
 
 TEST_F(WaysInTest, AnotherProgramsDocumentIsStillOnlyAWarning) {

@@ -190,6 +190,15 @@ TEST_F(JwtAuthenticatorTest, SubjectsThatAreNoHosts) {
   EXPECT_TRUE(tokens->CheckToken(tokens->MakeToken(kJwtLocal, kJwtRemote).value(), kJwtLocal).ok());
 }
 
+TEST_F(JwtAuthenticatorTest, AccessKeyNamesNoHostBesideSub) {
+  const std::string token = Sign(header_, Claims(60, R"(,"accessKey":"http://b:1")"));
+  EXPECT_EQ(Verdict(token, kJwtLocal), "");
+  EXPECT_THAT(Verdict(token, kJwtRemote), HasSubstr("sub is not the host"));
+  const std::string alone =
+      R"({"accessKey":"http://b:1","aud":"storage","exp":)" + std::to_string(Now() + 60) + "}";
+  EXPECT_EQ(Verdict(Sign(header_, alone), kJwtRemote), "");
+}
+
 TEST_F(JwtAuthenticatorTest, OtherAlgorithms_AreRefusedWhateverTheySay) {
   EXPECT_THAT(Verdict(Sign(R"({"alg":"HS256"})", Claims(), kSecret, EVP_sha256())),
               HasSubstr("not signed"));
