@@ -58,7 +58,8 @@ struct HostConnection {
 
 absl::StatusOr<std::shared_ptr<AcceptTicket>> ReserveAccept(
     Manager& manager, const boost::beast::http::request_header<>& request,
-    std::string_view leftover, bool upgraded, const boost::asio::ip::tcp::endpoint& local);
+    std::string_view leftover, bool upgraded, const boost::asio::ip::tcp::endpoint& local,
+    bool tls);
 absl::Status FinishAccept(AcceptTicket& ticket, HostConnection connection);
 // Stores the session, and the bytes that it has read ahead, in `out`.
 void KeepTls(SSL* session, HostConnection* out);
@@ -72,6 +73,12 @@ template <typename Stream>
 concept TlsLayer = requires(Stream& stream) {
   { stream.native_handle() } -> std::same_as<SSL*>;
 };
+
+template <typename Stream>
+inline constexpr bool kHasTls = TlsLayer<Stream>;
+template <typename Layer, bool kDeflate>
+inline constexpr bool kHasTls<boost::beast::websocket::stream<Layer, kDeflate>> =
+    kHasTls<std::remove_reference_t<Layer>>;
 
 // The address at which the connection has arrived; unspecified if the stream is closed.
 template <typename Stream>
@@ -119,8 +126,8 @@ void TakeApart(Stream& stream, HostConnection* out, boost::system::error_code* e
 //
 // OK: the manager owns the stream, even if the handshake fails later. Otherwise:
 //   kFailedPrecondition  the manager has not been started, was stopped, or is a client; or the
-//                        connection has arrived beyond loopback, and callers need no credentials
-//                        (ManagerOptions::insecure)
+//                        connection has arrived beyond loopback or through a TLS proxy, and
+//                        callers need no credentials (ManagerOptions::insecure)
 //   kNotFound            the path is not ManagerOptions::route
 //   kInvalidArgument     no WebSocket upgrade request; or more than 64 KiB of `leftover`
 //   kResourceExhausted   Limits::max_pre_handshake; counted
@@ -134,7 +141,7 @@ absl::Status Accept(Manager& manager, Stream&& stream,
   static_assert(!std::is_lvalue_reference_v<Stream>, "the stream is given away: std::move it");
   absl::StatusOr<std::shared_ptr<internal::AcceptTicket>> ticket = internal::ReserveAccept(
       manager, request, leftover, internal::IsWebSocket<std::remove_cvref_t<Stream>>::value,
-      internal::LocalEndpointOf(stream));
+      internal::LocalEndpointOf(stream), internal::kHasTls<std::remove_cvref_t<Stream>>);
   if (!ticket.ok()) return ticket.status();
   internal::HostConnection connection;
   boost::system::error_code ec;

@@ -295,9 +295,9 @@ struct ManagerOptions {
   // Not set: it asks if the program has called WatchPeers, and the server has no drain delay.
   std::optional<bool> keep_clients_on_drain = {};
 
-  // Lets a server listen beyond loopback although its callers need neither a token nor a certificate,
-  // and lets a node with `tls` files dial http names. Set it only if something else
-  // protects the connections, such as a service mesh (grid/docs/security.md).
+  // Lets a server listen beyond loopback or behind a TLS proxy although its callers need neither a token
+  // nor a certificate, and lets a node that uses TLS dial any name without it. Set it only if something
+  // else protects the connections, such as a service mesh (grid/docs/security.md).
   bool insecure = false;
 };
 

@@ -92,11 +92,25 @@ void AwaitList(const internal::NodeParts& parts) {
 absl::Status CheckMayDial(const Manager& manager, const NodeOptions& options) {
   const auto core = internal::CoreAccess::Of(manager);
   const auto check = [&](const std::string& host) {
-    return core->context().credentials.CheckMayDial(core->NameOf(host).value_or(""), "");
+    return core->dial_rule().CheckOwn(core->NameOf(host).value_or(""));
   };
   absl::Status status = check(options.join);
   for (const std::string& member : options.members) status.Update(check(member));
   return internal::InNodeOptions(status);
+}
+
+// The other members probably have names like this one's, and the DialRule refuses those that are not listed.
+void WarnOfPlainMembers(const Manager& manager, const NodeOptions& options) {
+  const bool learns_members = internal::IsEtcd(options) || !options.join.empty() ||
+                              !options.allow_join.empty() || !options.discovery.empty() ||
+                              std::ranges::any_of(options.members, internal::IsDiscoverySeed);
+  const auto core = internal::CoreAccess::Of(manager);
+  if (options.client || !learns_members || manager.local().starts_with("https://") ||
+      !core->dial_rule().RequiresTls())
+    return;
+  core->context().Log(LogLevel::kWarning,
+                      "this node's name has no TLS, but its CA or its list makes it dial unlisted "
+                      "members only with TLS; set --insecure if they have none");
 }
 
 std::unique_ptr<Manager> MakeManager(const NodeOptions& options, absl::Status* wrong) {
@@ -105,6 +119,7 @@ std::unique_ptr<Manager> MakeManager(const NodeOptions& options, absl::Status* w
   auto manager = std::make_unique<Manager>(made.ok() ? *std::move(made) : ManagerOptions());
   wrong->Update(CheckMayDial(*manager, options));
   if (!wrong->ok()) return manager;
+  if (!options.join.empty()) internal::CoreAccess::Of(*manager)->dial_rule().List(options.join);
   for (const std::string& member : options.members) {
     if (internal::IsDiscoverySeed(member)) continue;
     const absl::Status added = manager->AddPeer(member);
@@ -306,6 +321,7 @@ absl::Status Node::Check() {
     status = internal::InNodeOptions(
         internal::CoreAccess::Of(*manager_)->Check(inside_->options.listen));
   }
+  if (status.ok()) WarnOfPlainMembers(*manager_, inside_->options);
   NoteFailedStart(status.ok() ? absl::FailedPreconditionError("Check was called in its place")
                               : status)
       .IgnoreError();
@@ -516,6 +532,7 @@ absl::Status Node::SetMembers(std::vector<std::string> members, std::vector<std:
   for (const std::string& member : options.members) {
     // Tidy has checked the name, and the member may be a peer already.
     if (removed.erase(NormalName(member)) == 0 && !internal::IsDiscoverySeed(member)) {
+      internal::CoreAccess::Of(*manager_)->dial_rule().List(NormalName(member));
       manager_->AddPeer(member).IgnoreError();
     }
   }

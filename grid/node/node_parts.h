@@ -51,8 +51,9 @@ class Reviver;
 class SettingsComparison;
 struct WantedName;
 
-// The options of a client that connects to the member with these
-// IsolatedProcessesOptions::node_settings, and has its credentials.
+// IsolatedProcessesOptions::node_settings of the member with these options.
+std::map<std::string, std::string> ClientSettingsOf(NodeOptions options, const Manager& manager);
+// The options of a client that connects to the member with these settings, and has its credentials.
 NodeOptions ClientOptionsFrom(std::map<std::string, std::string> settings);
 
 class NodeParts {

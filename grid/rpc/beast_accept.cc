@@ -14,10 +14,12 @@ namespace grid::internal {
 namespace {
 
 // Applies the rule of the manager's own listeners. FinishAccept reports a closed stream, which has no port.
-absl::Status CheckMayServeAt(ManagerCore& core, const asio::ip::tcp::endpoint& local) {
+absl::Status CheckMayServeAt(ManagerCore& core, const asio::ip::tcp::endpoint& local, bool tls) {
   const Credentials& credentials = core.context().credentials;
-  if (local.port() == 0 || IsLoopback(local) || credentials.AreRequired()) return absl::OkStatus();
-  const absl::Status safe = credentials.CheckMayBeExposed(local.address().to_string());
+  if (local.port() == 0 || credentials.AreRequired()) return absl::OkStatus();
+  absl::Status safe;
+  if (!IsLoopback(local)) safe = credentials.CheckMayBeExposed(local.address().to_string());
+  if (!tls) safe.Update(credentials.CheckMayServeWithoutTls(core.context().options.local));
   if (safe.ok()) return safe;
   // Log it too, because the host may only pass the error on to the caller.
   const std::string line = absl::StrCat("refused a connection: ", safe.message());
@@ -35,7 +37,7 @@ class AcceptTicket {
 
 absl::StatusOr<std::shared_ptr<AcceptTicket>> ReserveAccept(
     Manager& manager, const boost::beast::http::request_header<>& request,
-    std::string_view leftover, bool upgraded, const asio::ip::tcp::endpoint& local) {
+    std::string_view leftover, bool upgraded, const asio::ip::tcp::endpoint& local, bool tls) {
   const std::shared_ptr<ManagerCore> core = CoreAccess::Of(manager);
   if (leftover.size() > kMaxLeftoverBytes) {
     return absl::InvalidArgumentError(
@@ -58,7 +60,7 @@ absl::StatusOr<std::shared_ptr<AcceptTicket>> ReserveAccept(
   }
   absl::StatusOr<AcceptPlace> place = core->acceptor().ReserveAccept();
   if (!place.ok()) return place.status();
-  if (absl::Status safe = CheckMayServeAt(*core, local); !safe.ok()) return safe;
+  if (absl::Status safe = CheckMayServeAt(*core, local, tls); !safe.ok()) return safe;
   ticket->place = *std::move(place);
   return ticket;
 }

@@ -1,7 +1,9 @@
+import shutil
+
 import pytest
 
 import grid
-from programs import LIMIT, free_address, gridnode
+from programs import LIMIT, Program, free_address, gridnode, until
 
 
 @pytest.fixture(autouse=True)
@@ -16,6 +18,20 @@ def server():
     address = free_address()
     with gridnode(address, "--kinds", "demo"):
         yield address
+
+
+@pytest.fixture(scope="session")
+def etcd(tmp_path_factory):
+    """The URL of an etcd, in which each test needs a prefix of its own."""
+    if shutil.which("etcd") is None:
+        pytest.skip("needs etcd")
+    address, peer = free_address(), free_address()
+    with Program("etcd", "--data-dir", tmp_path_factory.mktemp("etcd"), "--listen-client-urls", address,
+                 "--advertise-client-urls", address, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+                 "--initial-cluster", f"default={peer}") as server:
+        until(lambda: server.poll() is not None or "ready to serve client requests" in server.output())
+        assert server.poll() is None, server.output()
+        yield address.replace("http", "etcd")
 
 
 @pytest.fixture

@@ -247,9 +247,10 @@ void Client::EnterCluster() {
   thread.Start();
   if (!peer_.has_value()) return;
   // Dial the voters at once, because gossip needs several rounds to name all members of a large cluster.
-  const auto dial = [&own = manager()](const absl::StatusOr<internal::Description>& cluster) {
+  const auto dial = [own = internal::CoreAccess::Of(manager()).get()](
+                        const absl::StatusOr<internal::Description>& cluster) {
     if (!cluster.ok()) return;
-    for (const std::string& voter : cluster->voters) own.AddPeer(voter).IgnoreError();
+    for (const std::string& voter : cluster->voters) own->AddLearnedPeer(voter).IgnoreError();
   };
   internal::kDescribe.Call(*peer_, {}, {}, dial);
 }

@@ -25,6 +25,7 @@
 #include "grid/membership/internal/directory_member.h"
 #include "grid/node/options/directory_choice.h"
 #include "grid/node/options/manager_options.h"
+#include "grid/runtime/manager/manager_core.h"
 
 namespace grid::tools {
 namespace {
@@ -98,7 +99,8 @@ absl::StatusOr<std::unique_ptr<Directory>> OpenOwnDirectory(Client* client,
   auto backend = std::make_unique<internal::FollowingBackend>(
       *options.io, peers.clock(), [remote = client->remote()] { return std::vector{remote}; },
       [peers, &manager = client->manager(), &io = *options.io](const std::string& host) {
-        manager.AddPeer(host).IgnoreError();  // it may be a peer already
+        // It may be a peer already. Otherwise the calls fail.
+        internal::CoreAccess::Of(manager)->AddLearnedPeer(host).IgnoreError();
         return internal::MakeBackendOf([peers, host] { return peers.To(host); }, io);
       });
   return MakeDirectory(std::move(options), std::move(backend));

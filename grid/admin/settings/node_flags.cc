@@ -44,8 +44,8 @@ void AddNodeFlags(CLI::App& app, NodeOption::Subject subject, NodeOptions* optio
   }
   if (subject == NodeOption::Subject::kConnections) {
     app.add_flag("--insecure", options->manager.insecure,
-                 "allow listening beyond loopback without credentials, and sending a token to "
-                 "http:// despite --tls-ca");
+                 "allow serving other machines without credentials, and dialing in plaintext "
+                 "despite TLS");
     std::vector<std::string> names = ExtensionNames();
     names.emplace_back("all");
     app.get_option("--without")

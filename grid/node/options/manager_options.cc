@@ -443,6 +443,7 @@ absl::Status InNodeOptions(const absl::Status& status) {
                             "NodeOptions::client_token_file and NodeOptions::operator_token_file"},
                            {"ManagerOptions::token or tls.require_client_certificate",
                             "NodeOptions::token_file or NodeOptions::mutual_tls"},
+                           {"ManagerOptions::token, or", "NodeOptions::token_file, or"},
                            {"ManagerOptions::insecure", "NodeOptions::manager.insecure"},
                            {"ManagerOptions::local", "NodeOptions::local"},
                            {"ManagerOptions::cluster", "NodeOptions::cluster"},

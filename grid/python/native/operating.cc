@@ -1,12 +1,12 @@
 // The functions of a member for its reloads, its plugins and its isolated actors.
 #include "grid/python/native/owned_node.h"
 
-#include <map>
 #include <string>
 #include <thread>
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_join.h"
 #include "grid/node/node_parts.h"
 
 namespace grid::python {
@@ -32,12 +32,10 @@ TextPairs TextsOf(const NodeOptions& options) {
 // The options of a client in another process, with this member's credentials and store. Some are empty.
 TextPairs ClientOptions(const NodeHandle& node) {
   const NodeSettings& settings = node->services().settings;
-  std::map<std::string, std::string> member = {{"manager.token", settings.node.manager.token}};
-  for (const auto& [name, text] : TextsOf(settings.node)) member[name] = text;
-  member["local"] = node->name();
-  const NodeOptions client = internal::ClientOptionsFrom(std::move(member));
+  const NodeOptions client =
+      internal::ClientOptionsFrom(internal::ClientSettingsOf(settings.node, node->manager()));
   TextPairs options = TextsOf(client);
-  options.emplace_back("members", client.members[0]);
+  options.emplace_back("members", absl::StrJoin(client.members, "\n"));
   options.emplace_back("token", client.manager.token);
   options.emplace_back("state", settings.state);
   options.emplace_back("insecure", settings.node.manager.insecure ? "true" : "");

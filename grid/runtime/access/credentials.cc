@@ -63,21 +63,7 @@ absl::StatusOr<std::string> Credentials::MakeToken(const std::string& local,
   return RunHandler([&] { return members_->MakeToken(local, host); });
 }
 
-absl::Status Credentials::CheckMayDial(const std::string& host, const std::string& address) const {
-  const bool plaintext = host.starts_with("http://") && !UnixPathOf(address).has_value();
-  if (!has_tls_files_ || !plaintext || insecure_) return absl::OkStatus();
-  if (requires_certificate_) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(host,
-                     " would connect in plaintext and without a certificate: write https://, or "
-                     "set ManagerOptions::insecure if that is intended"));
-  }
-  if (SendsNoToken(members_.get())) return absl::OkStatus();
-  return absl::InvalidArgumentError(
-      absl::StrCat("the token would go to ", host,
-                   " in plaintext: write https://, omit this node's CA and certificate, or set "
-                   "ManagerOptions::insecure"));
-}
+bool Credentials::SendsToken() const { return !SendsNoToken(members_.get()); }
 
 bool Credentials::RequiresToken() const {
   return !AcceptsNoToken(members_.get()) && !AcceptsNoToken(clients_.get());
@@ -92,6 +78,17 @@ absl::Status Credentials::CheckMayBeExposed(const std::string& address) const {
                    " without credentials, because it is beyond loopback: set ManagerOptions::token "
                    "or tls.require_client_certificate, or "
                    "ManagerOptions::insecure if something else checks the callers"));
+}
+
+absl::Status Credentials::CheckMayServeWithoutTls(const std::string& local) const {
+  const absl::StatusOr<HostUrl> url = ParseHostUrl(local);
+  if (insecure_ || AreRequired() || !url.ok() || !url->tls || IsLoopbackHost(url->host))
+    return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat("can't serve ", local,
+                   " without credentials, because other machines reach it through its TLS proxy: "
+                   "set ManagerOptions::token, or ManagerOptions::insecure if the proxy checks the "
+                   "callers"));
 }
 
 absl::StatusOr<CallerIdentity> Credentials::CheckToken(std::string_view token,

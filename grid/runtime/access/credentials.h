@@ -34,15 +34,16 @@ class Credentials {
   explicit Credentials(const ManagerOptions& options);
 
   absl::StatusOr<std::string> MakeToken(const std::string& local, const std::string& host) const;
-  // Keeps a node with TLS files from dialing `host` in plaintext, which would show its token, or admit
-  // a member without a certificate. `address`: where `host` is dialed; may be empty.
-  absl::Status CheckMayDial(const std::string& host, const std::string& address) const;
+  bool SendsToken() const;
   bool has_tls_files() const { return has_tls_files_; }
 
   // Whether every caller needs a token or a certificate.
   bool AreRequired() const;
   // The error for listening beyond loopback without client certificates; OK if that is allowed.
   absl::Status CheckMayBeExposed(const std::string& address) const;
+  // The same for serving in plaintext under the name `local`. An https name then leads to a proxy, which
+  // other machines reach even if this node listens on loopback.
+  absl::Status CheckMayServeWithoutTls(const std::string& local) const;
 
   // The identity that `token` proves for a member or a client named `host`. For the upgrade request,
   // which has no name yet, pass an empty `host` and `client`. The error is for the log only.

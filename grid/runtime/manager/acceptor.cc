@@ -163,6 +163,9 @@ absl::StatusOr<uint16_t> Acceptor::Listen(const std::string& address) {
   }
   if (request.tls && !address.empty() && context_.options.tls.certificate_file.empty() &&
       context_.options.network == nullptr) {
+    if (absl::Status safe = context_.credentials.CheckMayServeWithoutTls(context_.options.local);
+        !safe.ok())
+      return safe;
     request.tls = false;
     context_.Log(
         LogLevel::kWarning,

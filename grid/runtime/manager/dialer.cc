@@ -386,7 +386,7 @@ void Dialer::Attempt() {
   if (!token.ok()) return Failed(token.status());
   DialRequest request;
   request.address = Address();
-  const absl::Status safe = context_.credentials.CheckMayDial(peer_.host(), request.address);
+  const absl::Status safe = core_.dial_rule().Check(peer_.host(), request.address);
   if (!safe.ok()) return Failed(safe);
   beside_ = purpose_ == Purpose::kConnect && connected;
   // The name's first address may be that of the draining server.

@@ -98,6 +98,8 @@ absl::Status ManagerCore::Check(const std::string& listen) {
   LogCertificateExpiry(**network);
   if (context_.options.client || context_.options.network != nullptr) return absl::OkStatus();
   absl::Status status = CheckListensWithTls(context_.options.tls, context_.options.local);
+  if (context_.options.tls.certificate_file.empty())
+    status.Update(context_.credentials.CheckMayServeWithoutTls(context_.options.local));
   if (!context_.credentials.AreRequired() && !context_.options.insecure && !IsLocalAddress(listen))
     status.Update(context_.credentials.CheckMayBeExposed(listen));
   return status;
@@ -218,7 +220,17 @@ absl::StatusOr<std::string> ManagerCore::NameOf(const std::string& host) const {
 }
 
 absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& address) {
+  if (Inherited()) return InheritedError();
+  const absl::StatusOr<std::string> name = NameOf(host);
+  if (!name.ok()) return name.status();
+  if (absl::Status safe = dial_rule_.CheckOwn(*name, address); !safe.ok()) return safe;
+  // The peers from before the start are the node's list. A later one may belong to another service.
+  IsRunning() ? dial_rule_.Add(*name) : dial_rule_.List(*name);
   return AddMember(host, address, /*listed=*/true).status();
+}
+
+absl::Status ManagerCore::AddLearnedPeer(const std::string& host) {
+  return AddMember(host, /*address=*/"", /*listed=*/true).status();
 }
 
 bool ManagerCore::AllowsJoin(const std::string& host) const {
@@ -257,8 +269,8 @@ absl::StatusOr<std::shared_ptr<Peer>> ManagerCore::AddMember(const std::string& 
   const absl::StatusOr<std::string> name = NameOf(host);
   if (!name.ok()) return name.status();
   if (absl::Status checked = CheckDialAddress(address); !checked.ok()) return checked;
-  if (absl::Status safe = context_.credentials.CheckMayDial(*name, address); !safe.ok())
-    return safe;
+  // Refuse the peer too, or a process could dial in under its name.
+  if (absl::Status safe = dial_rule_.Check(*name, address); !safe.ok()) return safe;
   if (*name == context_.options.local) {
     return absl::InvalidArgumentError(absl::StrCat("peer ", host, " is this manager itself"));
   }
@@ -374,6 +386,7 @@ absl::Status ManagerCore::RemovePeer(const std::string& host) {
     peer = it->second;
     if (peer->takes_client_place()) --clients_;
     if (peer->unlisted()) --unlisted_;
+    dial_rule_.Remove(it->first);
     peers_.erase(it);
   }
   peer->Shutdown(DisconnectedError(absl::StrCat(host, " was removed"), Delivery::kMaybeExecuted),
@@ -473,16 +486,18 @@ std::shared_ptr<Peer> ManagerCore::FindOrMissing(const std::string& host) {
     // A call on the link of a relayed client would come back as a call of that client.
     if (it != peers_.end() && !it->second->is_relayed()) return it->second;
   }
-  if (const absl::StatusOr<std::string> name = NameOf(host);
-      name.ok() && *name == context_.options.local) {
-    return Self();
-  }
+  const absl::StatusOr<std::string> name = NameOf(host);
+  if (name.ok() && *name == context_.options.local) return Self();
+  // Gossip adds every member as a peer, unless the rule refuses its name.
+  const absl::Status refused = name.ok() && *name == host && cluster_rules_ != nullptr
+                                   ? dial_rule_.Check(host)
+                                   : absl::OkStatus();
   auto missing = std::make_shared<Peer>(shared_from_this(), host, 0);
-  missing->Shutdown(
-      absl::NotFoundError(absl::StrCat(
-          WithoutUserInfo(host),
-          " is not a peer: call AddPeer first; if it is a client, it is not connected")),
-      nullptr);
+  missing->Shutdown(absl::NotFoundError(absl::StrCat(
+                        WithoutUserInfo(host), " is not a peer: ",
+                        refused.ok() ? "call AddPeer first; if it is a client, it is not connected"
+                                     : refused.message())),
+                    nullptr);
   return missing;
 }
 

@@ -21,6 +21,7 @@
 #include "grid/base/log_limit.h"
 #include "grid/loop/loop_timer.h"
 #include "grid/options.h"
+#include "grid/runtime/access/dial_rule.h"
 #include "grid/runtime/access/settings_watch.h"
 #include "grid/runtime/io/activity.h"
 #include "grid/runtime/io/service_manager.h"
@@ -83,6 +84,8 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   bool Inherited() const { return context_.loops->Inherited(); }
 
   absl::Status AddPeer(const std::string& host, const std::string& address = {});
+  // Adds a peer whose name comes from the cluster, and not from the program (DialRule).
+  absl::Status AddLearnedPeer(const std::string& host);
   absl::Status RemovePeer(const std::string& host);
   // Whether ManagerOptions::allow_join matches this name of a Connect.
   bool AllowsJoin(const std::string& host) const;
@@ -152,6 +155,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
   const std::shared_ptr<LoopPlacement>& placement() const { return placement_; }
   MeshState& mesh() { return mesh_; }
   SettingsWatch& settings() { return settings_; }
+  DialRule& dial_rule() { return dial_rule_; }
   // The canonical spelling of a host that the program has written.
   absl::StatusOr<std::string> NameOf(const std::string& host) const;
   // A share in what Stop waits for; null once everything has ended.
@@ -203,6 +207,7 @@ class ManagerCore final : public std::enable_shared_from_this<ManagerCore> {
 
   ManagerContext context_;
   const bool in_real_time_ = context_.clock->NewAlarm([] {}) == nullptr;
+  DialRule dial_rule_{context_.options, context_.credentials.SendsToken()};
   SettingsWatch settings_;
   std::atomic<bool> revocations_due_{false};
   MeshState mesh_;

@@ -10,6 +10,7 @@
 
 #include "grid/beast_accept.h"
 #include "grid/jwt_authenticator.h"
+#include "grid/membership/gossip_membership.h"
 #include "grid/node.h"
 #include "tests/live/etcd_process.h"
 #include "tests/live/test_certificates.h"
@@ -97,6 +98,76 @@ TEST_F(WaysInTest, AnHttpNameFromEtcdIsNotDialed) {
   EXPECT_THAT(seen.out, Not(HasSubstr(secure_.node)));
 }
 
+TEST_F(WaysInTest, CheckWarnsOfAMemberThatWouldNotDialNamesLikeItsOwn) {
+  const Arguments etcd = {"--local", plain_.node, "--directory", "etcd://127.0.0.1:1"};
+  for (const Arguments& tls : {Arguments{"--tls-ca", pki_.ca_file()}, {"--peer", secure_.node}}) {
+    EXPECT_THAT(Check(etcd + tls).err, HasSubstr("only with TLS; set --insecure"));
+    EXPECT_EQ(Check(etcd + tls).status, 1);
+    EXPECT_EQ(Check(etcd + tls + Arguments{"--insecure"}).status, 0);
+    EXPECT_EQ(Check(Arguments{"--local", plain_.node} + tls).status, 0) << "it learns no name";
+  }
+}
+
+TEST_F(WaysInTest, AServiceThatIsAddedAfterTheStartDoesNotMakeANodeUseTls) {
+  const EtcdProcess etcd;
+  NodeOptions options{.local = plain_.node, .directory = "etcd://" + etcd.address()};
+  options.start_timeout = kLimit;
+  Node node(options);
+  ASSERT_EQ(node.Start(), absl::OkStatus());
+  ASSERT_EQ(node.manager().AddPeer(secure_.other), absl::OkStatus());
+  const auto other = StartNode({"--local", plain_.other, "--directory", options.directory});
+  EXPECT_TRUE(WaitUntil([&] {
+    return node.manager().Connection(plain_.other).state() == ConnectionState::kConnected;
+  }));
+}
+
+TEST_F(WaysInTest, ASocketIsDialedIfItIsASeedOrTheNameToJoin) {
+  const std::string socket = "unix://" + dir_.File("socket");
+  const auto first = StartNode({"--local", socket, "--allow-join", "*", "--tls-ca", pki_.ca_file(),
+                                "--token-file", Token()[1]});
+  NodeOptions options{.local = secure_.node, .manager = {.tls = Tls(/*mutual=*/false)}};
+  options.token_file = Token()[1];
+  options.join = socket;
+  options.start_timeout = kLimit;
+  EXPECT_EQ(Node(options).Start(), absl::OkStatus());
+
+  boost::asio::io_context io;
+  Manager client({.client = true, .token = "0123456789abcdef", .tls = Tls(/*mutual=*/false)});
+  const auto members = MakeGossipMembership(client, {.io = &io, .seeds = {socket}}).value();
+  ASSERT_EQ(client.Start(), absl::OkStatus());
+  EXPECT_TRUE(WaitUntil([&] {
+    io.run_for(std::chrono::milliseconds(10));
+    return client.Connection(socket).state() == ConnectionState::kConnected;
+  }));
+  client.Stop();
+}
+
+// --- A TLS proxy ---
+
+TEST_F(WaysInTest, AnHttpsNameWithoutACertificateNeedsCredentials_UnlessItIsLoopback) {
+  const std::pair<std::string, bool> names[] = {
+      {"https://192.0.2.1", false},     {"https://shop.test", false},
+      {"https://127.shop.test", false}, {"https://localhost.test", false},
+      {"https://localhost", true},      {"https://127.0.0.2", true},
+      {"https://[::1]", true},          {"http://192.0.2.1", true}};
+  for (const auto& [name, is_local] : names) {
+    for (const std::string& listen : {AddressOf(plain_.node), "unix:" + dir_.File("socket")}) {
+      SCOPED_TRACE(name + " at " + listen);
+      const auto listens = [&](ManagerOptions options) {
+        options.local = name;
+        options.log = NullLog();
+        return Manager(std::move(options)).StartListening(listen).ok();
+      };
+      EXPECT_EQ(listens({}), is_local);
+      EXPECT_TRUE(listens({.token = "t"}) && listens({.insecure = true}));
+      const Arguments flags = {"--local", name, "--listen", listen};
+      EXPECT_EQ(Check(flags).status, is_local ? 0 : 2);
+      EXPECT_EQ(Check(flags).err.contains("set --token-file, or --insecure"), !is_local);
+      EXPECT_EQ(Check(flags + Token()).status, 0);
+    }
+  }
+}
+
 // --- A program's own HTTP server ---
 
 // A connection on loopback that claims to have arrived at an address of the network.
@@ -107,6 +178,31 @@ struct OuterSocket : tcp::socket {
   }
 };
 
+// Whether a manager with these options takes a plain connection on loopback from its program's server.
+template <typename Socket>
+bool Accepts(ManagerOptions options) {
+  options.log = NullLog();
+  Manager manager(options);
+  EXPECT_EQ(manager.Start(), absl::OkStatus());
+  boost::asio::io_context io;
+  tcp::acceptor acceptor(io, {boost::asio::ip::address_v4::loopback(), 0});
+  tcp::socket caller(io);
+  caller.connect(acceptor.local_endpoint());
+  Socket socket(io);
+  acceptor.accept(socket);
+  boost::beast::http::request<boost::beast::http::empty_body> request(boost::beast::http::verb::get,
+                                                                      options.route, 11);
+  request.set("Host", "127.0.0.1");
+  request.set("Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ==");
+  request.set("Connection", "upgrade");
+  request.set("Upgrade", "websocket");
+  const absl::Status accepted = Accept(manager, std::move(socket), request);
+  EXPECT_TRUE(accepted.ok() || absl::IsFailedPrecondition(accepted)) << accepted;
+  // NOLINTNEXTLINE(bugprone-use-after-move): the host keeps a stream that was refused.
+  EXPECT_EQ(socket.is_open(), !accepted.ok());
+  return accepted.ok();
+}
+
 TEST_F(WaysInTest, AcceptBeyondLoopbackNeedsCredentials) {
   const std::pair<ManagerOptions, bool> servers[] = {
       {{.local = plain_.node}, false},
@@ -114,28 +210,14 @@ TEST_F(WaysInTest, AcceptBeyondLoopbackNeedsCredentials) {
       {{.local = plain_.node, .token = "t"}, true},
       {{.local = secure_.node, .tls = Tls(/*mutual=*/true)}, true},
       {{.local = plain_.node, .insecure = true}, true}};
-  for (auto [options, allowed] : servers) {
-    options.log = NullLog();
-    Manager manager(options);
-    ASSERT_EQ(manager.Start(), absl::OkStatus());
-    boost::asio::io_context io;
-    tcp::acceptor acceptor(io, {boost::asio::ip::address_v4::loopback(), 0});
-    tcp::socket caller(io);
-    caller.connect(acceptor.local_endpoint());
-    OuterSocket socket(io);
-    acceptor.accept(socket);
-    boost::beast::http::request<boost::beast::http::empty_body> request(
-        boost::beast::http::verb::get, options.route, 11);
-    request.set("Host", "127.0.0.1");
-    request.set("Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ==");
-    request.set("Connection", "upgrade");
-    request.set("Upgrade", "websocket");
-    const absl::Status accepted = Accept(manager, std::move(socket), request);
-    EXPECT_EQ(accepted.code(),
-              allowed ? absl::StatusCode::kOk : absl::StatusCode::kFailedPrecondition);
-    // NOLINTNEXTLINE(bugprone-use-after-move): the host keeps a stream that was refused.
-    EXPECT_EQ(socket.is_open(), !allowed);
-  }
+  for (const auto& [options, allowed] : servers) EXPECT_EQ(Accepts<OuterSocket>(options), allowed);
+}
+
+TEST_F(WaysInTest, AcceptBehindATlsProxyNeedsCredentials) {
+  EXPECT_FALSE(Accepts<tcp::socket>({.local = "https://shop.test"}));
+  EXPECT_TRUE(Accepts<tcp::socket>({.local = "https://shop.test", .token = "t"}));
+  EXPECT_TRUE(Accepts<tcp::socket>({.local = "https://shop.test", .insecure = true}));
+  EXPECT_TRUE(Accepts<tcp::socket>({.local = secure_.node}));
 }
 
 // --- The admin port ---
