@@ -13,7 +13,9 @@
 #include "grid/directory/internal/client/retry_loop.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
 #include "grid/directory/internal/etcd/etcd_keys.h"
+#include "grid/directory/internal/etcd/prefix_owner.h"
 #include "grid/directory/internal/state_record.h"
+#include "grid/directory/internal/store_guard.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/retries.h"
 
@@ -49,6 +51,7 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
     uint64_t number;
     TimePoint deadline;
     std::unique_ptr<RetryTimer> retry = nullptr;
+    bool began = false;                     // it has passed the check of the prefix
     absl::Status error = absl::OkStatus();  // of the last request that failed
     // Set once a write of a Save has failed or was hedged, and so may have landed: the revision
     // known before it.
@@ -63,13 +66,42 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
   void StartReady() {
     for (; running_ < gateway_->options().max_requests && !ready_.empty(); ++running_) {
       Job& job = *ready_.extract(ready_.begin()).mapped();
-      job.retry = std::make_unique<RetryTimer>(io_, gateway_->clock(),
-                                               BackOff{.most = std::chrono::milliseconds(500)},
-                                               random_, [this, &job] { Read(job); });
-      // A large state is not worth the risk of sending it twice.
-      const bool small = !job.state.has_value() || job.state->size() <= size_t{64} << 10;
-      job.saves() && small ? WriteOrRead(job) : Read(job);
+      job.retry = std::make_unique<RetryTimer>(
+          io_, gateway_->clock(), BackOff{.most = std::chrono::milliseconds(500)}, random_,
+          [this, &job] { job.began ? Read(job) : Begin(job); });
+      Begin(job);
     }
+  }
+
+  void Begin(Job& job) {
+    if (const std::string cluster = owns_prefix_ ? "" : Cluster(); !cluster.empty()) {
+      if (EndsIfLate(job)) return;
+      return CheckPrefixOwner(*gateway_, cluster, IfUnowned::kTake, kRequestTimeout,
+                              [this, &job](const absl::Status& owned) {
+                                failing_ = !owned.ok();
+                                if (!owned.ok()) return OnError(job, owned);
+                                owns_prefix_ = true;
+                                job.retry->Clear();
+                                Begin(job);
+                              });
+    }
+    job.began = true;
+    // A large state is not worth the risk of sending it twice.
+    const bool small = !job.state.has_value() || job.state->size() <= size_t{64} << 10;
+    job.saves() && small ? WriteOrRead(job) : Read(job);
+  }
+
+  std::string Cluster() const {
+    return gateway_->options().cluster.empty() ? ClusterOfProcess() : gateway_->options().cluster;
+  }
+
+  // Finishes the job later, if it may start no further request.
+  bool EndsIfLate(Job& job) {
+    if (gateway_->Now() < job.deadline && !(failing_ && *job.cancelled)) return false;
+    if (job.error.ok()) job.error = absl::UnavailableError("etcd is busy with earlier states");
+    job.awaited = nullptr;
+    PostTo(io_, [this, &job] { Finish(job, job.error); });
+    return true;
   }
 
   // The usual Save takes one request, because the record already has the holder's epoch.
@@ -129,11 +161,7 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
   // Later calls `next`, or retries the job, or finishes it.
   void Ask(Job& job, bool writes, json::object body,
            absl::AnyInvocable<void(const json::object&)> next) {
-    if (gateway_->Now() >= job.deadline || (failing_ && *job.cancelled)) {
-      if (job.error.ok()) job.error = absl::UnavailableError("etcd is busy with earlier states");
-      job.awaited = nullptr;
-      return PostTo(io_, [this, &job] { Finish(job, job.error); });
-    }
+    if (EndsIfLate(job)) return;
     const uint64_t request = ++last_number_;
     job.awaited->insert(request);
     const auto retry = [this, &job, writes, known = revision_](const absl::Status& error) {
@@ -205,6 +233,7 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
   std::map<std::string, std::list<Job>> queues_;  // by key; the first job is ready or running
   std::map<uint64_t, Job*> ready_;                // by number
   size_t running_ = 0;
+  bool owns_prefix_ = false;  // CheckPrefixOwner has agreed
   bool failing_ = false;  // the last request has failed
   uint64_t last_number_ = 0;
   uint64_t revision_ = 0;  // the latest that etcd has reported

@@ -6,6 +6,8 @@
 // include its wait behind others (EtcdOptions::max_requests). Up to 1 GiB of states wait; further
 // ones give kResourceExhausted.
 //
+// An operation fails with kPermissionDenied if the prefix belongs to another cluster (EtcdOptions::cluster).
+//
 // etcd refuses values of more than 1.5 MiB, unless its --max-request-bytes says otherwise.
 //
 // Every Save adds a revision with the whole state, and etcd keeps all revisions until it is told to

@@ -95,8 +95,9 @@ std::shared_ptr<StateStore> MakeMemoryStateStore();
 // In an isolated actor's process, a folder that its member has open must be that very folder: nothing is
 // made, and loads and saves fail with kUnavailable while the path leads to another.
 //
-// The stores of one folder share four threads. The members of a cluster warn if one path leads to different
-// folders; NodeOptions::may_differ turns that off.
+// The stores of one folder share four threads. In a member's process, loads and saves fail with kUnavailable
+// while the path leads to another folder than at the cluster's other members. NodeOptions::may_differ turns
+// that off.
 absl::StatusOr<std::shared_ptr<StateStore>> MakeFolderStateStore(const std::string& folder);
 
 }  // namespace grid

@@ -389,9 +389,10 @@ absl::Status Node::Prepare() {
     absl::StatusOr<std::unique_ptr<internal::NodeParts>> parts;
     // Hold the control thread's strand, because the parts set their timers before that thread starts.
     IoStrand::Of(inside_->thread.io()).RunNow([&] {
-      parts = internal::NodeParts::Make(*manager_, inside_->thread.io(), options,
-                                        *std::move(choice), std::exchange(inside_->kinds, {}),
-                                        /*process=*/nullptr, inside_->program);
+      parts =
+          internal::NodeParts::Make(*manager_, inside_->thread.io(), options, *std::move(choice),
+                                    std::exchange(inside_->kinds, {}),
+                                    /*process=*/nullptr, inside_->program, inside_->state_folder);
     });
     if (!parts.ok()) return internal::InNodeOptions(parts.status());
     inside_->parts = *std::move(parts);

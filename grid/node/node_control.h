@@ -25,8 +25,8 @@ struct NodeAdditions {
   HandlerOwners plugin_handlers = {};  // each with the kinds of its plugin
 };
 
-// NodeControl: the control thread of a Node, and the two settings that only gridctl needs. Set them
-// before Node::Start.
+// NodeControl: the control thread of a Node, and the settings that only gridctl and Python need.
+// Set them before Node::Start.
 struct NodeControl : NodeAdditions {
   // Runs the directory, the members and all timers. It starts once the port is ours, because a program
   // that is started twice by mistake must not take the names of the first.
@@ -35,6 +35,8 @@ struct NodeControl : NodeAdditions {
   bool defers_thread = false;
   // The node is a client of the cluster, even if its connections are a member's. Start does not listen.
   bool is_client = false;
+  // The folder of the node's own store, if it has one (FolderAgreement).
+  std::string state_folder = {};
 };
 
 inline NodeControl& ControlOf(Node& node) { return static_cast<NodeControl&>(AdditionsOf(node)); }

@@ -41,6 +41,7 @@ struct DirectoryChoice;
 struct DirectoryReport;
 class DirectoryReporter;
 class ElectionRounds;
+class FolderAgreement;
 class IoGate;
 class IsolatedProcesses;
 class LoadReport;
@@ -59,11 +60,11 @@ NodeOptions ClientOptionsFrom(std::map<std::string, std::string> settings);
 class NodeParts {
  public:
   // `manager` has its peers and is not started; `choice` is not kNone. kInvalidArgument names the
-  // option. `process`: as in DirectoryOptions.
+  // option. `process`: as in DirectoryOptions. `state_folder`: as in NodeControl.
   static absl::StatusOr<std::unique_ptr<NodeParts>> Make(
       Manager& manager, boost::asio::io_context& io, const NodeOptions& options,
       DirectoryChoice choice, KindTable kinds, std::shared_ptr<const ProcessId> process = nullptr,
-      std::shared_ptr<ProgramReporter> program = nullptr);
+      std::shared_ptr<ProgramReporter> program = nullptr, const std::string& state_folder = {});
   ~NodeParts();
   NodeParts(const NodeParts&) = delete;
   NodeParts& operator=(const NodeParts&) = delete;
@@ -112,13 +113,14 @@ class NodeParts {
   bool VoteCounts() const;
   absl::Status ReadyAsMember() const;
   void RunPeriodicChecks();
-  // As DirectoryReport::etcd_problem: a failing lease, a refused write, or else SharedPrefixProblem.
+  // As DirectoryReport::etcd_problem: a failing lease, or else a refused write.
   // Each has its ErrorKind. A refused write may be that of another node or store in this process.
   absl::Status EtcdProblem() const;
-  // Names a member that etcd lists, but that refuses us as one of another cluster.
-  absl::Status SharedPrefixProblem() const;
+  // FolderAgreement::Members.
+  absl::StatusOr<std::vector<Member>> MembersForFolders() const;
   // The ComparedSettings that this member publishes.
   std::map<std::string, std::string> OwnSettings() const;
+  std::map<std::string, std::string> SettingsWith(const std::string& etcd_id) const;
   void StartRebalancer();
   // Keeps one Reviver for each present kind with Kind::revive.
   void UpdateRevivers();
@@ -155,6 +157,7 @@ class NodeParts {
   std::unique_ptr<IsolatedProcesses> processes_;  // null: none
   std::unique_ptr<KindHost> kinds_;
   std::shared_ptr<ClusterMembership> members_;
+  std::shared_ptr<FolderAgreement> folders_;        // null: a client's, or in a simulation
   std::unique_ptr<LoadReport> load_;                // null: a client's
   std::unique_ptr<SettingsComparison> comparison_;  // null: a client's
   std::unique_ptr<LoopTimer> check_timer_;          // null: a client's

@@ -1,13 +1,11 @@
 """Saved state, in a folder and in etcd."""
 import pathlib
-import shutil
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 import grid
-from programs import Program, free_address, until
+from programs import free_address
 
 
 class Cart(grid.Actor):
@@ -29,19 +27,6 @@ class Cart(grid.Actor):
     @grid.on("clear")
     def clear(self, _: None) -> None:
         self.erase()
-
-
-@pytest.fixture(scope="module")
-def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    if shutil.which("etcd") is None:
-        pytest.skip("needs etcd")
-    address, peer = free_address(), free_address()
-    with Program("etcd", "--data-dir", tmp_path_factory.mktemp("etcd"), "--listen-client-urls", address,
-                 "--advertise-client-urls", address, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-                 "--initial-cluster", f"default={peer}") as server:
-        until(lambda: server.poll() is not None or "ready to serve client requests" in server.output())
-        assert server.poll() is None, server.output()
-        yield address.replace("http", "etcd")
 
 
 @pytest.fixture(params=["folder", "etcd"])
@@ -87,6 +72,21 @@ def test_names_and_states_share_an_etcd(etcd: str) -> None:
     for items in ["apple"], ["apple", "fig"]:
         with shop(directory=etcd, state=etcd, etcd_prefix="shared/") as node:
             assert node.actor("shop/cart/1").call("add", items[-1]) == items
+
+
+@pytest.mark.parametrize("placement", ["spread", "isolated(spread)"])
+def test_another_cluster_cannot_use_the_prefix(etcd: str, tmp_path: pathlib.Path, placement: str) -> None:
+    def add(cluster: str, item: str) -> Any:
+        node = grid.Node(local=free_address(), cluster=cluster, state=etcd, etcd_prefix=f"{tmp_path.name}/")
+        node.host("shop/cart", Cart, placement=placement)
+        with node:
+            return node.actor("shop/cart/1").call("add", item)
+
+    assert add("", "apple") == ["apple"]
+    assert add("shop", "fig") == ["apple", "fig"]
+    with pytest.raises(grid.PermissionDenied, match="belongs to the cluster shop"):
+        add("staging", "test")
+    assert add("shop", "plum") == ["apple", "fig", "plum"]
 
 
 def test_without_a_store_a_load_fails() -> None:

@@ -37,23 +37,31 @@ absl::StatusOr<std::string> ReadFolderId(const std::string& folder, int flags) {
   return std::string(id.data(), static_cast<size_t>(size));
 }
 
-FolderIdentity::FolderIdentity(std::filesystem::path path)
+bool HasStates(const std::filesystem::path& folder) {
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(folder, error), end; !error && entry != end;
+       entry.increment(error)) {
+    if (!entry->path().filename().string().starts_with('!')) return true;
+  }
+  return false;
+}
+
+FolderIdentity::FolderIdentity(std::filesystem::path path, Admit admit)
     : path_(std::move(path)),
+      admit_(std::move(admit)),
       inode_(InodeAt(path_).value_or(Inode())),
-      id_(ReadFolderId(path_).value_or("")) {
+      id_(ReadFolderId(path_).value_or("")),
+      unused_(!HasStates(path_)) {
   timespec now = {};
   clock_gettime(CLOCK_REALTIME, &now);
   opened_ = Nanoseconds(now);
-  std::error_code error;
-  for (std::filesystem::directory_iterator entry(path_, error), end;
-       unused_ && !error && entry != end; entry.increment(error)) {
-    unused_ = entry->path().filename().string().starts_with('!');
-  }
 }
 
 FolderIdentity::FolderIdentity(std::filesystem::path path, std::string_view pinned)
-    : path_(std::move(path)), unused_(false) {
+    : path_(std::move(path)), unused_(false), admission_(absl::OkStatus()) {
   const std::vector<std::string> words = absl::StrSplit(std::string(pinned), '.');
+  if (std::string refusal; words.size() == 1 && absl::WebSafeBase64Unescape(words[0], &refusal))
+    admission_ = absl::UnavailableError(refusal);
   // A text that can't be read leaves an identity that matches no folder.
   if (words.size() != 5 || !absl::SimpleAtoi(words[0], &inode_.device) ||
       !absl::SimpleAtoi(words[1], &inode_.number) || !absl::SimpleAtoi(words[2], &inode_.birth) ||
@@ -64,11 +72,13 @@ FolderIdentity::FolderIdentity(std::filesystem::path path, std::string_view pinn
 
 std::string FolderIdentity::Pin() {
   std::unique_lock lock(mutex_);
-  if (unused_) {
+  if (unused_ || admission_ != absl::OkStatus()) {
     lock.unlock();
     Check().IgnoreError();
     lock.lock();
   }
+  if (admission_.has_value() && !admission_->ok())
+    return absl::WebSafeBase64Escape(admission_->message());
   return absl::StrCat(inode_.device, ".", inode_.number, ".", inode_.birth, ".", opened_, ".",
                       absl::WebSafeBase64Escape(id_));
 }
@@ -86,6 +96,8 @@ std::optional<FolderIdentity::Inode> FolderIdentity::InodeAt(const std::filesyst
 }
 
 absl::StatusOr<uint64_t> FolderIdentity::Check() {
+  if (const std::lock_guard lock(mutex_); admit_ == nullptr && !admission_->ok())
+    return *admission_;
   const std::optional<Inode> inode = InodeAt(path_);
   if (!inode.has_value()) {
     return absl::UnavailableError(absl::StrCat("can't open the state folder ", path_.string(), ": ",
@@ -119,7 +131,16 @@ absl::StatusOr<uint64_t> FolderIdentity::Check() {
   if (!same_inode) ++mounts_;
   inode_ = *inode;
   if (id.ok()) id_ = *id;
-  unused_ = false;
+  if (admission_ != absl::OkStatus()) {
+    const std::string offered = id_;
+    lock.unlock();
+    const absl::Status admitted = admit_(offered);
+    lock.lock();
+    if (admission_ != absl::OkStatus()) admission_ = admitted;
+  }
+  // A refused folder has served no state, so the right one may still take its place.
+  unused_ = !admission_->ok();
+  if (unused_) return *admission_;
   return mounts_;
 }
 

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -21,18 +22,24 @@ namespace grid::internal {
 
 // kNotFound only if the folder or its id does not exist. `flags` are further ones for open.
 absl::StatusOr<std::string> ReadFolderId(const std::string& folder, int flags = 0);
+// Whether the folder has anything but the library's own files. It waits for the disk.
+bool HasStates(const std::filesystem::path& folder);
 
 class FolderIdentity {
  public:
-  // That of the folder which is at the absolute `path` now.
-  explicit FolderIdentity(std::filesystem::path path);
+  // Returns an error if the folder with this id must not be used yet.
+  using Admit = std::function<absl::Status(const std::string& id)>;
+
+  // That of the folder which is at the absolute `path` now. Check calls `admit` until that returns OK.
+  FolderIdentity(std::filesystem::path path, Admit admit);
   // That which another process has described with Pin. It reads nothing.
   FolderIdentity(std::filesystem::path path, std::string_view pinned);
 
   const std::filesystem::path& path() const { return path_; }
 
   // Before and after each use of the folder. Returns a number that changes with each new mount, or
-  // kUnavailable while the path leads to another folder, such as the bare mount point. It waits for the disk.
+  // kUnavailable while the path leads to another folder, such as the bare mount point, or the
+  // error of `admit`. It waits for the disk.
   absl::StatusOr<uint64_t> Check();
   // Counts as a use, and returns a text without commas and spaces. It waits for the disk only before the
   // first use.
@@ -50,12 +57,15 @@ class FolderIdentity {
   static std::optional<Inode> InodeAt(const std::filesystem::path& path, bool or_change = false);
 
   const std::filesystem::path path_;
+  const Admit admit_ = nullptr;  // null if it is pinned
   uint64_t opened_ = 0;  // in ns
   std::mutex mutex_;     // never held while waiting for the disk
   Inode inode_ ABSL_GUARDED_BY(mutex_);
   std::string id_ ABSL_GUARDED_BY(mutex_);
-  // The folder has no states, and none was asked for. It may be a mount point that awaits its mount.
+  // The folder has no states and none was asked for, or it was refused. It may be a mount point that awaits its mount.
   bool unused_ ABSL_GUARDED_BY(mutex_) = true;
+  // OK once `admit_` has agreed. Until then its last error, if any. A pinned one never changes.
+  std::optional<absl::Status> admission_ ABSL_GUARDED_BY(mutex_);
   uint64_t mounts_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

@@ -8,6 +8,7 @@
 #include <chrono>
 #include <cstdlib>
 #include <filesystem>
+#include <functional>
 #include <mutex>
 #include <optional>
 #include <random>
@@ -77,8 +78,8 @@ struct DiskThreads {
   std::vector<std::thread> threads;
 };
 
-struct KnownFolder {
-  std::string id = {};
+struct KnownFolder : StateFolder {
+  std::string admitted_id = {};  // if `in_use`
   bool lacks_id = false;  // at the last reread
   pid_t reader = 0;  // the process whose reread is in flight; a forked child has no such thread
   std::chrono::steady_clock::time_point read_at = std::chrono::steady_clock::now();
@@ -126,8 +127,10 @@ void RereadFolder(const std::string& path) {
   std::error_code ignored;
   const absl::StatusOr<std::string> found =
       InspectFolder(path, make_id && !(had_id && std::filesystem::is_empty(path, ignored)));
+  const bool has_states = HasStates(path);
   lock.lock();
   known.reader = 0;
+  known.has_states = has_states;
   known.lacks_id = absl::IsNotFound(found.status());
   if (found.ok()) {
     known.id = *found;
@@ -136,6 +139,25 @@ void RereadFolder(const std::string& path) {
   } else if (known.lacks_id && make_id && !known.id.empty()) {
     known.id = kMissingFolderId;
   }
+}
+
+// Asks the guards once for each id. A later member must not take the folder from one that uses it.
+absl::Status AdmitFolder(const std::string& path, const std::string& id) {
+  OpenedFolders& opened = OpenedFolders::OfProcess();
+  std::unique_lock lock(opened.mutex);
+  const auto found = opened.known.find(path);
+  if (found == opened.known.end()) return absl::OkStatus();  // members do not compare it
+  KnownFolder& known = found->second;
+  if (known.in_use && known.admitted_id == id) return absl::OkStatus();
+  lock.unlock();
+  absl::Status admitted = AskStoreGuards(path, {.id = id, .has_states = HasStates(path)});
+  if (!admitted.ok()) return admitted;
+  lock.lock();
+  known.admitted_id = id;
+  if (!id.empty()) known.id = id;
+  // The load that follows makes a state, and other members should not wait for a reread to learn that.
+  known.in_use = known.has_states = true;
+  return admitted;
 }
 
 }  // namespace
@@ -164,11 +186,16 @@ absl::StatusOr<OpenedFolder> OpenStateFolder(const std::string& folder) {
   if (pinned.has_value())
     return OpenedFolder{io, std::make_shared<FolderIdentity>(AbsolutePath(folder), *pinned)};
   const absl::StatusOr<std::string> found = InspectFolder(path, /*make_id=*/is_first);
-  auto identity = std::make_shared<FolderIdentity>(AbsolutePath(folder));
+  auto identity =
+      std::make_shared<FolderIdentity>(AbsolutePath(folder), std::bind_front(AdmitFolder, path));
+  const bool has_states = HasStates(path);
   lock.lock();
   if (opened.known.size() < kMaxFolderIds && path.size() <= kMaxFolderPathBytes)
     opened.known.try_emplace(path);
-  if (is_first && found.ok() && opened.known.contains(path)) opened.known[path].id = *found;
+  if (is_first && found.ok() && opened.known.contains(path)) {
+    opened.known[path].id = *found;
+    opened.known[path].has_states = has_states;
+  }
   std::erase_if(opened.identities, [](const auto& entry) { return entry.second.expired(); });
   opened.identities.emplace_back(path, identity);
   return OpenedFolder{io, std::move(identity)};
@@ -194,14 +221,14 @@ std::string NormalFolderPath(const std::string& folder) {
   return (std::filesystem::path(AbsolutePath(folder)) / "").lexically_normal().parent_path();
 }
 
-std::map<std::string, std::string> StateFolders() {
+std::map<std::string, StateFolder> StateFolders() {
   OpenedFolders& opened = OpenedFolders::OfProcess();
   const std::lock_guard lock(opened.mutex);
   const auto now = std::chrono::steady_clock::now();
-  std::map<std::string, std::string> folders;
+  std::map<std::string, StateFolder> folders;
   for (auto& entry : opened.known) {
     KnownFolder& known = entry.second;
-    folders[entry.first] = known.id;
+    folders[entry.first] = static_cast<const StateFolder&>(known);
     if (known.reader == getpid() || now < known.read_at + kShortestRereadInterval) continue;
     known.read_at = now;
     // Use a thread that no save needs and no destructor joins, because the mount may hang.

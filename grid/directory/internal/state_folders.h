@@ -10,6 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "grid/directory/internal/folder_identity.h"
+#include "grid/directory/internal/store_guard.h"
 
 namespace grid::internal {
 
@@ -22,17 +23,17 @@ struct OpenedFolder {
   std::shared_ptr<FolderIdentity> identity;
 };
 
-// Makes the folder and its id if they are missing, and notes that id. In an isolated actor's process it
+// Makes the folder and its id if they are missing, and notes that id. The process's StoreGuards must
+// admit it before its first use. In an isolated actor's process it
 // makes nothing for a folder that the member has pinned, and returns the member's identity.
 absl::StatusOr<OpenedFolder> OpenStateFolder(const std::string& folder);
 // NAME=VALUE for the environment of an isolated actor's process: the identities of the open folders.
 std::string PinStateFolders();
 // The absolute path without dots and a final slash. Symbolic links stay, because they differ by machine.
 std::string NormalFolderPath(const std::string& folder);
-// The ids of the first folders that were opened, by that path, as they were last read. An id is empty if
-// its folder never had one. It never waits for a disk, but has each folder read again in the background,
-// at most once a second.
-std::map<std::string, std::string> StateFolders();
+// The first folders that were opened, by that path. It never waits for a disk, but has each folder read
+// again in the background, at most once a second.
+std::map<std::string, StateFolder> StateFolders();
 
 }  // namespace grid::internal
 

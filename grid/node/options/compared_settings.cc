@@ -10,6 +10,7 @@
 #include "grid/directory/etcd_directory.h"
 #include "grid/directory/internal/state_folders.h"
 #include "grid/node/options/directory_choice.h"
+#include "grid/node/options/folder_agreement.h"
 #include "grid/runtime/manager/manager_core.h"
 
 namespace grid::internal {
@@ -28,7 +29,9 @@ constexpr char kNewerSettingsMark[] = ") ";
 // A simulation must not depend on the files of its process.
 std::map<std::string, std::string> StateFoldersOf(const Manager& manager) {
   if (CoreAccess::Of(manager)->context().options.clock != RealClock()) return {};
-  return StateFolders();
+  std::map<std::string, std::string> ids;
+  for (const auto& [path, folder] : StateFolders()) ids[path] = folder.id;
+  return ids;
 }
 
 std::string SomeOf(const std::vector<std::string>& members) {
@@ -71,7 +74,7 @@ std::string DescribeDifference(const std::string& key, const std::string& values
         "directory");
   }
   return text("the id of the state folder " + Quoted(key),
-              "an actor that moves loses its state, so mount one shared folder on all machines",
+              "only one of these folders has the cluster's states, so mount it on all machines",
               Quoted(key));
 }
 
@@ -135,18 +138,29 @@ std::map<std::string, SettingDifference> DescribeDifferences(
         .is_warning = key == kRulesSetting,
         .odd_members = hidden ? std::vector<std::string>() : OddMembersOf(values)};
   }
+  // A refusal shows as no difference if the paths differ, or if the member with the states has gone.
+  std::vector<std::string> refusing;
+  for (const auto& [member, settings] : by_member) {
+    if (RefusesFolder(settings)) refusing.push_back(member);
+  }
+  const auto is_folder = [](const auto& difference) { return difference.first.starts_with('/'); };
+  if (!refusing.empty() && std::ranges::none_of(differences, is_folder)) {
+    differences[kOwnStoreSetting] = {
+        .text = absl::StrCat("the state folder of ", Quoted(SomeOf(refusing)),
+                             " is not the cluster's, so loads and saves fail there; mount the "
+                             "shared folder, or set --may-differ if each member has its own"),
+        .odd_members = refusing};
+  }
   return differences;
 }
 
 SettingsComparison::SettingsComparison(const Manager& manager, Membership& members,
-                                       std::function<ComparedSettings()> own,
-                                       std::function<std::string()> problem)
+                                       std::function<ComparedSettings()> own)
     : manager_(manager),
       members_(members),
       clock_(CoreAccess::Of(manager)->context().options.clock),
       log_(CoreAccess::Of(manager)->context().options.log),
       own_(std::move(own)),
-      problem_(std::move(problem)),
       folder_ids_(StateFoldersOf(manager)) {}
 
 Duration SettingsComparison::pause() const {
@@ -167,27 +181,31 @@ void SettingsComparison::LogStateFolders(TimePoint now) {
   }
 }
 
-void SettingsComparison::Compare() {
+void SettingsComparison::Publish() {
   const std::shared_ptr<const MembershipView> view = members_.View();
-  const TimePoint now = clock_->Now();
   if (const Member* const self = view->Find(members_.self()); self != nullptr) {
     const AttributeChanges own = {{kSettingsAttribute, SettingsText(own_())}};
     // Leave the attribute out if the others fill the limit.
     if (WithChanges(self->attributes, own).value_or(self->attributes) != self->attributes)
       members_.Change(own, [](const absl::Status&) {});
   }
+}
+
+void SettingsComparison::Compare() {
+  Publish();
+  const std::shared_ptr<const MembershipView> view = members_.View();
+  const TimePoint now = clock_->Now();
   std::map<std::string, ComparedSettings> by_member;
   for (const Member& member : view->members) {
     if (member.state != MemberState::kDown) by_member[member.name] = PublishedSettingsOf(member);
   }
   std::map<std::string, SettingDifference> differences = DescribeDifferences(by_member);
-  if (std::string problem = problem_(); !problem.empty()) differences[""].text = std::move(problem);
   std::erase_if(streaks_, [&](const auto& streak) { return !differences.contains(streak.first); });
   uint64_t differing = 0;
   for (const auto& [key, difference] : differences) {
     streaks_[key] = std::min(streaks_[key] + 1, kLastingDifference);
     if (streaks_[key] < kLastingDifference) continue;
-    if (!key.empty()) ++differing;
+    ++differing;
     if (warnings_.Due(key, now)) log_->Log(LogLevel::kWarning, difference.text);
   }
   differing_ = differing;

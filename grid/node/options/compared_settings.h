@@ -24,6 +24,9 @@ namespace grid::internal {
 // The member's attribute with that text. All releases leave a key that begins so out of their pages.
 inline constexpr char kSettingsAttribute[] = "_grid-settings";
 
+// The key for the folder of a node's own store, such as Python's `state`.
+inline constexpr char kOwnStoreSetting[] = "state";
+
 // By their keys in NodeOptions::may_differ. A setting that a member leaves out is no difference.
 using ComparedSettings = std::map<std::string, std::string>;
 
@@ -50,11 +53,11 @@ std::map<std::string, SettingDifference> DescribeDifferences(
 // the others. Belongs to the node's I/O thread. Everything must outlive it.
 class SettingsComparison final {
  public:
-  // `problem` returns a further fault of the settings to log, or nothing.
   SettingsComparison(const Manager& manager, Membership& members,
-                     std::function<ComparedSettings()> own, std::function<std::string()> problem);
+                     std::function<ComparedSettings()> own);
 
-  // Call it after each `pause`.
+  void Publish();
+  // Publishes too. Call it after each `pause`.
   void Compare();
   Duration pause() const;
 
@@ -69,7 +72,6 @@ class SettingsComparison final {
   const std::shared_ptr<Clock> clock_;
   const std::shared_ptr<LogSink> log_;
   const std::function<ComparedSettings()> own_;
-  const std::function<std::string()> problem_;
   std::map<std::string, int>
       streaks_;  // for each difference, the comparisons in a row that found it
   std::map<std::string, std::string> folder_ids_;

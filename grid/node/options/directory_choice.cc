@@ -87,6 +87,7 @@ absl::Status ReadEtcdOptions(const NodeOptions& options, EtcdOptions* etcd) {
     etcd->password = *std::move(password);
   }
   if (!options.etcd_prefix.empty()) etcd->prefix = options.etcd_prefix;
+  etcd->cluster = options.cluster.empty() ? options.manager.cluster : options.cluster;
   etcd->max_answer_bytes = options.max_answer_bytes;
   etcd->ca_file = options.etcd_ca;
   etcd->certificate_file = options.etcd_cert;

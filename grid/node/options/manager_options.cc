@@ -297,11 +297,11 @@ absl::Status TidyClusterOptions(NodeOptions* options) {
   }
   for (const std::string& key : options->may_differ) {
     if (key == "directory" || key == "token" || key == "certificate" || key == "rules" ||
-        key.starts_with('/'))
+        key == "state" || key.starts_with('/'))
       continue;
     return absl::InvalidArgumentError(
         absl::StrCat("NodeOptions::may_differ ", key,
-                     ": not directory, token, certificate, rules or an absolute path"));
+                     ": not directory, token, certificate, rules, state or an absolute path"));
   }
   if (options->join.empty()) return absl::OkStatus();
   if (options->client || !options->members.empty() || !options->voters.empty() ||

@@ -84,8 +84,7 @@ constexpr NodeOption kTable[] = {
      "[shared:]NAME[=KEY:VALUE,...] to hold while the node runs; repeatable"},
     {kMember, "--may-differ", "may_differ", &NodeOptions::may_differ,
      "setting that deliberately differs from other members': directory, token, certificate, rules, "
-     "or the "
-     "absolute path of a state folder; repeatable"},
+     "state (Python's), or the absolute path of a state folder; repeatable"},
     {kMember, "--zone", "zone", &NodeOptions::zone,
      "this member's zone; members of one zone count as near each other"},
 

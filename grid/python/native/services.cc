@@ -8,6 +8,7 @@
 #include "absl/strings/str_replace.h"
 #include "grid/base/text_file.h"
 #include "grid/directory/etcd_state_store.h"
+#include "grid/node/node_control.h"
 #include "grid/node/options/directory_choice.h"
 #include "grid/node/options/node_files.h"
 
@@ -59,6 +60,7 @@ absl::StatusOr<std::shared_ptr<StateStore>> NodeServices::OpenStore() {
                        " for etcd, or ./", settings.state, " for a folder"));
     }
     settings.state = internal::AbsolutePath(settings.state);
+    internal::ControlOf(node_).state_folder = settings.state;
     return MakeFolderStateStore(settings.state);
   }
   NodeOptions options = settings.node;

@@ -43,7 +43,7 @@ void Await(const std::function<bool()>& holds) {
     Require(std::chrono::steady_clock::now() < end);
 }
 
-std::string IdOf(const std::string& folder) { return internal::StateFolders()[folder]; }
+std::string IdOf(const std::string& folder) { return internal::StateFolders()[folder].id; }
 
 void InOwnProcess(void (*body)(const std::string& folder)) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");

@@ -224,13 +224,18 @@ TEST_F(MisconfigurationTest, AnotherEtcdOrPrefixIsNamed) {
   EXPECT_TRUE(StatusHas("etcd with the prefix shop/"));
 }
 
-TEST_F(MisconfigurationTest, TwoClustersOnOnePrefixAreNamed) {
+TEST_F(MisconfigurationTest, ASecondClusterOnOnePrefixIsRefused) {
   const EtcdProcess etcd;
-  Start(0, {"--directory", "etcd://" + etcd.address(), "--cluster", "prod"}, /*lists_all=*/false);
-  Start(1, {"--directory", "etcd://" + etcd.address(), "--cluster", "staging"},
-        /*lists_all=*/false);
-  EXPECT_TRUE(Logs(0, "give each its own --etcd-prefix"));
-  EXPECT_TRUE(StatusHas("give each its own --etcd-prefix"));
+  const Arguments directory = {"--directory", "etcd://" + etcd.address()};
+  Start(1, directory + Arguments{"--cluster", "prod"}, /*lists_all=*/false);
+  ASSERT_TRUE(
+      WaitUntil([&] { return Body(Http(members_[1].admin, "GET", "/readyz")) == "ready\n"; }));
+  Start(0, directory + Arguments{"--cluster", "staging"}, /*lists_all=*/false);
+  EXPECT_TRUE(Logs(0, "give each cluster its own --etcd-prefix"));
+  EXPECT_TRUE(StatusHas("give each cluster its own --etcd-prefix"));
+  EXPECT_TRUE(PageHas("/readyz", "not ready: joining; two clusters share a prefix in etcd\n"));
+  EXPECT_THAT(RunProgram(Arguments{kGridctl, "members"} + directory).out,
+              Not(HasSubstr(members_[0].name)));
 }
 
 TEST_F(MisconfigurationTest, AClientThatCannotDialTheLeaderSaysSo) {

@@ -21,6 +21,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "grid/directory/internal/state_folders.h"
+#include "grid/directory/internal/store_guard.h"
 #include "grid/loop/io_strand.h"
 #include "handlers/delivery.h"
 
@@ -186,9 +187,9 @@ absl::Status IsolatedProcess::Spawn(int& fd) {
   if (plugin_ != nullptr && !is_script) words.push_back(plugin_->path);
   std::vector<char*> argv(words.size() + 1, nullptr);
   std::transform(words.begin(), words.end(), argv.begin(), [](auto& word) { return word.data(); });
-  // Put this variable first, because getenv takes the first, and ours may have one of that name.
-  std::string folders = PinStateFolders();
-  std::vector<char*> variables = {folders.data()};
+  // Put these variables first, because getenv takes the first, and ours may have some of those names.
+  std::string folders = PinStateFolders(), cluster = PinClusterOfProcess();
+  std::vector<char*> variables = {folders.data(), cluster.data()};
   for (char** variable = environ; variable != nullptr && *variable != nullptr; ++variable)
     variables.push_back(*variable);
   variables.push_back(nullptr);

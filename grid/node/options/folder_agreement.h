@@ -1,0 +1,74 @@
+// FolderAgreement: keeps a member from using a state folder that is not its cluster's, such as a bare mount
+// point. It judges a folder until its first use, by what the members publish in their ComparedSettings:
+//
+//   "/var/lib/shop"=5f0c, state=5f0c    the id, by the folder's path and as the node's own store
+//   folder-5f0c=empty                   the folder with that id has no states
+//   folder-5f0c="refused for 77a1"      the member refuses it, and awaits the folder with that id
+//
+// Any thread.
+#ifndef GRID_GRID_NODE_OPTIONS_FOLDER_AGREEMENT_H_
+#define GRID_GRID_NODE_OPTIONS_FOLDER_AGREEMENT_H_
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/status/statusor.h"
+#include "grid/directory/internal/store_guard.h"
+#include "grid/membership/member.h"
+#include "grid/node/options/compared_settings.h"
+#include "grid/node_options.h"
+
+namespace grid::internal {
+
+// What one member says of its folder.
+struct FolderReport {
+  uint64_t incarnation = 0;  // smaller for an older member
+  std::string id = {};
+  bool has_states = false;
+  std::string awaited = {};  // the id of the folder for which it refuses its own
+};
+
+// Returns the id of the cluster's folder: that of the oldest member that has states. Without such a
+// member, it is the one that the oldest member has or awaits. A refused folder counts as having no states.
+std::string JudgeFolder(const FolderReport& own, std::vector<FolderReport> others);
+
+// Whether a member with these settings refuses one of its folders.
+bool RefusesFolder(const ComparedSettings& settings);
+
+class FolderAgreement final : public StoreGuard {
+ public:
+  // This member first, and then the others that are not down. An error refuses every folder for now.
+  using Members = std::function<absl::StatusOr<std::vector<Member>>()>;
+
+  // `own_store`: the folder of the node's own store, which is compared whatever its path is; may be empty.
+  FolderAgreement(const NodeOptions& options, std::string cluster, const std::string& own_store);
+
+  // Null ends the use of the former function. Without one, every folder is admitted.
+  void SetMembers(Members members);
+  // Judges the folders that are not in use, so that a refusal outlasts the other members. Returns whether
+  // any is refused.
+  bool Review();
+  // Adds the entries that ComparedSettingsOf lacks.
+  void AddTo(ComparedSettings& settings) const;
+
+  const std::string& cluster() const override { return cluster_; }
+  absl::Status Admit(const std::string& path, const StateFolder& folder) override;
+
+ private:
+  bool IsCompared(const std::string& path) const;
+
+  const std::string cluster_, own_store_;
+  std::vector<std::string> exempt_;  // paths
+  mutable std::mutex mutex_;
+  Members members_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::string, std::string> awaited_ ABSL_GUARDED_BY(mutex_);  // ids, by refused path
+};
+
+}  // namespace grid::internal
+
+#endif  // GRID_GRID_NODE_OPTIONS_FOLDER_AGREEMENT_H_

@@ -1,0 +1,127 @@
+"""A member whose state folder is not the cluster's serves no state. Each member is a process in its own folder."""
+import contextlib
+import json
+import sys
+
+import pytest
+
+import grid
+from programs import LIMIT, Program, free_address, gridctl, until
+
+MEMBER = """
+import grid, json, os, sys
+
+class Total(grid.Actor):
+    def on_start(self):
+        self.total = self.load(0)
+
+    @grid.on("add")
+    def add(self, amount):
+        self.save(self.total + amount)
+        self.total += amount
+        return self.total
+
+if __name__ == "__main__":
+    folder, kind, placement, options = json.loads(sys.argv[1])
+    os.chdir(folder)
+    node = grid.Node(start_timeout=60, **options)
+    node.host(kind, Total, placement=placement)
+    with node:
+        print("ready", flush=True)
+        node.serve()
+"""
+ONE_PATH = "/proc/self/cwd/state"  # the same path leads each member to another folder, as on several machines
+KEYS = [f"shop/total/{number}" for number in range(8)]
+
+
+class Cluster(contextlib.ExitStack):
+    """A voter without actors, a client, and members that come and go."""
+
+    def __init__(self, root):
+        super().__init__()
+        self.root, self.names, self.running = root, [free_address() for _ in range(3)], {}
+        (root / "member.py").write_text(MEMBER)
+        self.voter = self.enter_context(grid.Node(local=(voter := free_address()), members=self.names, voters=[voter]))
+        self.client = self.enter_context(grid.Node(members=[voter], start_timeout=LIMIT))
+
+    def start(self, number, folder, state=ONE_PATH, kind="shop/total", placement="spread", **options):
+        (self.root / folder).mkdir(exist_ok=True)
+        options.update(local=self.names[number], members=self.names, voters=[self.voter.name], state=state)
+        arguments = json.dumps([str(self.root / folder), kind, placement, options])
+        self.running[number] = self.enter_context(Program(sys.executable, self.root / "member.py", arguments))
+        self.running[number].await_output("ready")
+        until(lambda: self.names[number] in self.client.group().servers)
+
+    def stop(self, number):
+        self.running[number].terminate()
+        assert self.running.pop(number).result()[0] == 0
+
+    def add(self, amount, keys=KEYS):
+        """Starts each actor again, so that it loads its state."""
+        totals = [self.client.actor(key).call("add", amount, timeout=LIMIT) for key in keys]
+        for key in keys:
+            self.client.stop_actor(key)
+        return totals
+
+    def status(self):
+        return gridctl("status", "--remote", self.voter.name)
+
+    def assert_refused(self):
+        with pytest.raises(grid.Unavailable, match="is not the cluster's state folder"):
+            self.client.start_actor(KEYS[0], timeout=LIMIT)
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with Cluster(tmp_path) as made:
+        yield made
+
+
+@pytest.mark.parametrize("options", [{}, {"state": "state"}, {"placement": "isolated(spread)"}], ids=str)
+def test_a_member_without_its_volume_serves_no_state_until_that_is_mounted(cluster, options):
+    cluster.start(0, "volume", **options)
+    assert cluster.add(100, KEYS[:4]) == [100] * 4
+    cluster.start(1, "bare", **options)
+    assert cluster.add(1, KEYS[:4]) == [101] * 4
+    until(lambda: "state folder" in cluster.status())
+    cluster.stop(0)
+    cluster.assert_refused()
+    assert "is not the cluster's, so loads and saves fail" in cluster.status()
+    assert [path.name for path in (cluster.root / "bare/state").iterdir()] == ["!id"]
+
+    (cluster.root / "bare/state").rename(cluster.root / "covered")
+    (cluster.root / "bare/state").symlink_to(cluster.root / "volume/state")
+    assert cluster.add(1, KEYS[:4]) == [102] * 4
+    until(lambda: "state folder" not in cluster.status())
+
+
+def test_a_rolling_restart_that_loses_every_volume_is_refused_to_its_end(cluster):
+    cluster.start(0, "volume")
+    cluster.start(1, "volume")
+    assert cluster.add(100) == [100] * len(KEYS)
+    for number in 1, 0:
+        cluster.stop(number)
+        cluster.start(number, f"bare{number}")
+    cluster.assert_refused()
+    cluster.start(2, "volume")
+    assert cluster.add(1) == [101] * len(KEYS)
+
+
+def test_an_older_member_without_states_yields_to_one_with_states(cluster):
+    cluster.start(0, "volume")
+    assert cluster.add(100) == [100] * len(KEYS)
+    cluster.stop(0)
+    cluster.start(1, "bare")
+    cluster.start(0, "volume")
+    assert cluster.add(1) == [101] * len(KEYS)
+
+
+@pytest.mark.parametrize("options", [{"may_differ": ["state"]}, {"may_differ": [ONE_PATH]}, {"kind": "shop/other"}],
+                         ids=str)
+def test_a_folder_may_differ_on_purpose_or_for_other_kinds(cluster, options):
+    cluster.start(0, "volume")
+    cluster.add(100)
+    cluster.start(1, "local", **options)
+    if "kind" not in options:
+        cluster.stop(0)
+    assert cluster.add(1, [options.get("kind", "shop/total") + "/0"]) == [1]

@@ -1,0 +1,69 @@
+#include "grid/node/options/folder_agreement.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <map>
+#include <random>
+#include <string>
+#include <vector>
+
+#include "grid/testing/seeds.h"
+
+namespace grid::internal::folder_agreement_test {
+namespace {
+
+TEST(JudgeFolder, FollowsItsTable) {
+  constexpr bool kStates = true, kNone = false;
+  const struct {
+    const char* situation;
+    FolderReport own;
+    std::vector<FolderReport> others;
+    const char* expected;
+  } rows[] = {
+      {"the only member", {5, "a", kNone}, {}, "a"},
+      {"a bare mount point", {5, "bare", kNone}, {{1, "a", kStates}}, "a"},
+      {"one that has started first", {5, "bare", kNone}, {{9, "a", kStates}}, "a"},
+      {"stale states", {5, "stale", kStates}, {{1, "a", kStates}}, "a"},
+      {"a later member with stale states", {5, "a", kStates}, {{9, "stale", kStates}}, "a"},
+      {"an older bare mount point", {5, "a", kStates}, {{1, "bare", kNone}}, "a"},
+      {"a first start", {5, "b", kNone}, {{3, "c", kNone}, {1, "a", kNone}}, "a"},
+      {"the holder has stopped", {5, "stale", kStates, "a"}, {}, "a"},
+      {"only a refused member is left", {5, "b", kNone}, {{1, "b", kNone, "a"}}, "a"},
+      {"the holder is back", {5, "a", kStates}, {{1, "bare", kNone, "a"}}, "a"},
+      {"the wrong holder was corrected", {5, "a", kStates, "stale"}, {{9, "a", kStates}}, "a"},
+      {"the states were deleted", {5, "new", kNone, "a"}, {{1, "new", kNone}}, "new"}};
+  for (const auto& row : rows)
+    EXPECT_EQ(JudgeFolder(row.own, row.others), row.expected) << row.situation;
+}
+
+// Members stop, and start with or without their volume. One of them always runs.
+TEST(JudgeFolder, OnlyTheSharedFolderServesThroughRandomRestarts) {
+  for (const uint64_t seed : testing::Seeds(200)) {
+    SCOPED_TRACE(seed);
+    std::mt19937_64 random(seed);
+    std::map<uint64_t, FolderReport> running = {{0, {1, "shared", true}}};
+    for (uint64_t time = 2; time < 60; ++time) {
+      const uint64_t member = random() % 4;
+      if (running.contains(member)) {
+        if (running.size() > 1) running.erase(member);
+      } else if (random() % 2 == 0) {
+        running[member] = {time, "shared", true};
+      } else {
+        running[member] = {time, "bare" + std::to_string(member % 2), false};
+      }
+      for (auto& [number, own] : running) {
+        std::vector<FolderReport> others;
+        for (const auto& [other, report] : running) {
+          if (other != number) others.push_back(report);
+        }
+        const std::string expected = JudgeFolder(own, others);
+        ASSERT_EQ(expected, "shared") << "at " << time;
+        own.awaited = expected != own.id ? expected : "";
+      }
+    }
+  }
+}
+
+}  // namespace
+}  // namespace grid::internal::folder_agreement_test
