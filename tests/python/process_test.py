@@ -227,7 +227,7 @@ def test_ctrl_c_works_after_a_step_of_the_wall_clock(tmp_path, monkeypatch):
         }""")
     subprocess.run(["g++", "-shared", "-fPIC", "-nostdlib", "clock.cc", "-o", "clock.so"], cwd=tmp_path, check=True)
     monkeypatch.setenv("LD_PRELOAD", str(tmp_path / "clock.so"))
-    with script("""
+    text = """
         import os, threading
         def interrupt(_):
             os.kill(os.getpid(), signal.SIGINT)
@@ -239,5 +239,6 @@ def test_ctrl_c_works_after_a_step_of_the_wall_clock(tmp_path, monkeypatch):
             grid.Client(node.name).call(grid.Handler(1), timeout=600)
         except KeyboardInterrupt:
             print("interrupted")
-        """, free_address()) as program:
+        """
+    with script(text, free_address()) as program:
         program.await_output("interrupted")

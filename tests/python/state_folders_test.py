@@ -25,7 +25,8 @@ if __name__ == "__main__":
     folder, kind, placement, options = json.loads(sys.argv[1])
     os.chdir(folder)
     node = grid.Node(start_timeout=60, **options)
-    node.host(kind, Total, placement=placement)
+    if kind:
+        node.host(kind, Total, placement=placement)
     with node:
         print("ready", flush=True)
         node.serve()
@@ -111,9 +112,39 @@ def test_an_older_member_without_states_yields_to_one_with_states(cluster):
     cluster.start(0, "volume")
     assert cluster.add(100) == [100] * len(KEYS)
     cluster.stop(0)
+    (cluster.root / "bare/state/lost+found").mkdir(parents=True)
     cluster.start(1, "bare")
     cluster.start(0, "volume")
     assert cluster.add(1) == [101] * len(KEYS)
+
+
+def test_a_member_that_has_served_alone_without_its_volume_yields_too(cluster):
+    cluster.start(0, "volume")
+    assert cluster.add(100) == [100] * len(KEYS)
+    cluster.stop(0)
+    cluster.start(1, "bare")
+    assert cluster.add(0, KEYS[:1]) == [0]  # it has no id to compare
+    cluster.start(0, "volume")
+    until(lambda: "members differ in the id" in cluster.status())
+    assert cluster.add(1) == [101] * len(KEYS)
+
+
+def test_a_member_with_stale_states_is_refused(cluster):
+    cluster.start(0, "bare")
+    assert cluster.add(7, KEYS[:2]) == [7, 7]
+    cluster.stop(0)
+    cluster.start(1, "volume")
+    cluster.add(100)
+    cluster.stop(1)  # a start publishes the number of states at once
+    cluster.start(1, "volume")
+    cluster.start(0, "bare")
+    assert cluster.add(1) == [101] * len(KEYS)
+
+
+def test_a_member_without_kinds_has_no_say(cluster):
+    cluster.start(0, "bare", kind=None)
+    cluster.start(1, "volume")
+    assert cluster.add(100) == [100] * len(KEYS)
 
 
 @pytest.mark.parametrize("options", [{"may_differ": ["state"]}, {"may_differ": [ONE_PATH]}, {"kind": "shop/other"}],

@@ -37,31 +37,44 @@ absl::StatusOr<std::string> ReadFolderId(const std::string& folder, int flags) {
   return std::string(id.data(), static_cast<size_t>(size));
 }
 
-bool HasStates(const std::filesystem::path& folder) {
+size_t CountStates(const std::filesystem::path& folder) {
+  namespace fs = std::filesystem;
+  // Bound the search, because members repeat it every few seconds.
+  constexpr size_t kMaxStates = 100, kMaxEntries = 1'000;
+  size_t states = 0, entries = 0;
   std::error_code error;
-  for (std::filesystem::directory_iterator entry(folder, error), end; !error && entry != end;
+  for (fs::recursive_directory_iterator
+           entry(folder, fs::directory_options::skip_permission_denied, error),
+       end;
+       !error && entry != end && states < kMaxStates && ++entries <= kMaxEntries;
        entry.increment(error)) {
-    if (!entry->path().filename().string().starts_with('!')) return true;
+    const std::string name = entry->path().filename();
+    if (name == "!state") ++states;
+    if (name.starts_with('!')) entry.disable_recursion_pending();
   }
-  return false;
+  return states;
 }
 
 FolderIdentity::FolderIdentity(std::filesystem::path path, Admit admit)
     : path_(std::move(path)),
       admit_(std::move(admit)),
       inode_(InodeAt(path_).value_or(Inode())),
-      id_(ReadFolderId(path_).value_or("")),
-      unused_(!HasStates(path_)) {
+      id_(ReadFolderId(path_).value_or("")) {
   timespec now = {};
   clock_gettime(CLOCK_REALTIME, &now);
   opened_ = Nanoseconds(now);
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(path_, error), end;
+       unused_ && !error && entry != end; entry.increment(error)) {
+    unused_ = entry->path().filename().string().starts_with('!');
+  }
 }
 
 FolderIdentity::FolderIdentity(std::filesystem::path path, std::string_view pinned)
-    : path_(std::move(path)), unused_(false), admission_(absl::OkStatus()) {
+    : path_(std::move(path)), unused_(false), admitted_(true) {
   const std::vector<std::string> words = absl::StrSplit(std::string(pinned), '.');
   if (std::string refusal; words.size() == 1 && absl::WebSafeBase64Unescape(words[0], &refusal))
-    admission_ = absl::UnavailableError(refusal);
+    refusal_ = absl::UnavailableError(refusal);
   // A text that can't be read leaves an identity that matches no folder.
   if (words.size() != 5 || !absl::SimpleAtoi(words[0], &inode_.device) ||
       !absl::SimpleAtoi(words[1], &inode_.number) || !absl::SimpleAtoi(words[2], &inode_.birth) ||
@@ -72,13 +85,12 @@ FolderIdentity::FolderIdentity(std::filesystem::path path, std::string_view pinn
 
 std::string FolderIdentity::Pin() {
   std::unique_lock lock(mutex_);
-  if (unused_ || admission_ != absl::OkStatus()) {
+  if (!admitted_) {
     lock.unlock();
     Check().IgnoreError();
     lock.lock();
   }
-  if (admission_.has_value() && !admission_->ok())
-    return absl::WebSafeBase64Escape(admission_->message());
+  if (!refusal_.ok()) return absl::WebSafeBase64Escape(refusal_.message());
   return absl::StrCat(inode_.device, ".", inode_.number, ".", inode_.birth, ".", opened_, ".",
                       absl::WebSafeBase64Escape(id_));
 }
@@ -96,8 +108,7 @@ std::optional<FolderIdentity::Inode> FolderIdentity::InodeAt(const std::filesyst
 }
 
 absl::StatusOr<uint64_t> FolderIdentity::Check() {
-  if (const std::lock_guard lock(mutex_); admit_ == nullptr && !admission_->ok())
-    return *admission_;
+  if (const std::lock_guard lock(mutex_); admit_ == nullptr && !refusal_.ok()) return refusal_;
   const std::optional<Inode> inode = InodeAt(path_);
   if (!inode.has_value()) {
     return absl::UnavailableError(absl::StrCat("can't open the state folder ", path_.string(), ": ",
@@ -131,16 +142,19 @@ absl::StatusOr<uint64_t> FolderIdentity::Check() {
   if (!same_inode) ++mounts_;
   inode_ = *inode;
   if (id.ok()) id_ = *id;
-  if (admission_ != absl::OkStatus()) {
+  if (admit_ != nullptr) {
     const std::string offered = id_;
+    const bool used = admitted_;
     lock.unlock();
-    const absl::Status admitted = admit_(offered);
+    absl::Status verdict = admit_(offered, used);
     lock.lock();
-    if (admission_ != absl::OkStatus()) admission_ = admitted;
+    refusal_ = std::move(verdict);
+    admitted_ |= refusal_.ok();
   }
-  // A refused folder has served no state, so the right one may still take its place.
-  unused_ = !admission_->ok();
-  if (unused_) return *admission_;
+  // Let another folder take the place only of one that has served no state, because actors would save that
+  // state into it.
+  unused_ = !admitted_;
+  if (!refusal_.ok()) return refusal_;
   return mounts_;
 }
 

@@ -6,6 +6,7 @@
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_FOLDER_IDENTITY_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_FOLDER_IDENTITY_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <filesystem>
 #include <functional>
@@ -22,15 +23,15 @@ namespace grid::internal {
 
 // kNotFound only if the folder or its id does not exist. `flags` are further ones for open.
 absl::StatusOr<std::string> ReadFolderId(const std::string& folder, int flags = 0);
-// Whether the folder has anything but the library's own files. It waits for the disk.
-bool HasStates(const std::filesystem::path& folder);
+// The number of names that have a state or a fence in the folder, up to 100. It waits for the disk.
+size_t CountStates(const std::filesystem::path& folder);
 
 class FolderIdentity {
  public:
-  // Returns an error if the folder with this id must not be used yet.
-  using Admit = std::function<absl::Status(const std::string& id)>;
+  // Returns an error if the folder with this id must not be used. `used`: it has returned OK before.
+  using Admit = std::function<absl::Status(const std::string& id, bool used)>;
 
-  // That of the folder which is at the absolute `path` now. Check calls `admit` until that returns OK.
+  // That of the folder which is at the absolute `path` now.
   FolderIdentity(std::filesystem::path path, Admit admit);
   // That which another process has described with Pin. It reads nothing.
   FolderIdentity(std::filesystem::path path, std::string_view pinned);
@@ -62,10 +63,11 @@ class FolderIdentity {
   std::mutex mutex_;     // never held while waiting for the disk
   Inode inode_ ABSL_GUARDED_BY(mutex_);
   std::string id_ ABSL_GUARDED_BY(mutex_);
-  // The folder has no states and none was asked for, or it was refused. It may be a mount point that awaits its mount.
+  // The folder has no states and none was asked for, or it has only been refused. It may be a mount point that awaits its mount.
   bool unused_ ABSL_GUARDED_BY(mutex_) = true;
-  // OK once `admit_` has agreed. Until then its last error, if any. A pinned one never changes.
-  std::optional<absl::Status> admission_ ABSL_GUARDED_BY(mutex_);
+  bool admitted_ ABSL_GUARDED_BY(mutex_) = false;  // at least once
+  absl::Status refusal_
+      ABSL_GUARDED_BY(mutex_);  // the last result of `admit_`; a pinned one never changes
   uint64_t mounts_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

@@ -80,6 +80,7 @@ struct DiskThreads {
 
 struct KnownFolder : StateFolder {
   std::string admitted_id = {};  // if `in_use`
+  bool doubted = false;
   bool lacks_id = false;  // at the last reread
   pid_t reader = 0;  // the process whose reread is in flight; a forked child has no such thread
   std::chrono::steady_clock::time_point read_at = std::chrono::steady_clock::now();
@@ -127,10 +128,10 @@ void RereadFolder(const std::string& path) {
   std::error_code ignored;
   const absl::StatusOr<std::string> found =
       InspectFolder(path, make_id && !(had_id && std::filesystem::is_empty(path, ignored)));
-  const bool has_states = HasStates(path);
+  const size_t states = CountStates(path);
   lock.lock();
   known.reader = 0;
-  known.has_states = has_states;
+  known.states = states;
   known.lacks_id = absl::IsNotFound(found.status());
   if (found.ok()) {
     known.id = *found;
@@ -141,22 +142,29 @@ void RereadFolder(const std::string& path) {
   }
 }
 
-// Asks the guards once for each id. A later member must not take the folder from one that uses it.
-absl::Status AdmitFolder(const std::string& path, const std::string& id) {
+// As FolderIdentity::Admit. Asks the guards only about a folder that is new, refused or doubted.
+absl::Status AdmitFolder(const std::string& path, const std::string& id, bool used) {
   OpenedFolders& opened = OpenedFolders::OfProcess();
   std::unique_lock lock(opened.mutex);
   const auto found = opened.known.find(path);
   if (found == opened.known.end()) return absl::OkStatus();  // members do not compare it
   KnownFolder& known = found->second;
-  if (known.in_use && known.admitted_id == id) return absl::OkStatus();
+  const bool in_use = known.in_use && (used || known.admitted_id == id);
+  if (in_use && !known.doubted) return absl::OkStatus();
   lock.unlock();
-  absl::Status admitted = AskStoreGuards(path, {.id = id, .has_states = HasStates(path)});
-  if (!admitted.ok()) return admitted;
+  const size_t states = CountStates(path);
+  absl::Status admitted = AskStoreGuards(path, {.id = id, .states = states, .in_use = in_use});
   lock.lock();
-  known.admitted_id = id;
+  if (!admitted.ok()) {
+    if (in_use) known.in_use = false;
+    return admitted;
+  }
+  if (!in_use) known.began_empty = states == 0;
   if (!id.empty()) known.id = id;
-  // The load that follows makes a state, and other members should not wait for a reread to learn that.
-  known.in_use = known.has_states = true;
+  known.admitted_id = id;
+  known.states = states;
+  known.in_use = true;
+  known.doubted = false;
   return admitted;
 }
 
@@ -188,17 +196,23 @@ absl::StatusOr<OpenedFolder> OpenStateFolder(const std::string& folder) {
   const absl::StatusOr<std::string> found = InspectFolder(path, /*make_id=*/is_first);
   auto identity =
       std::make_shared<FolderIdentity>(AbsolutePath(folder), std::bind_front(AdmitFolder, path));
-  const bool has_states = HasStates(path);
+  const size_t states = CountStates(path);
   lock.lock();
   if (opened.known.size() < kMaxFolderIds && path.size() <= kMaxFolderPathBytes)
     opened.known.try_emplace(path);
   if (is_first && found.ok() && opened.known.contains(path)) {
     opened.known[path].id = *found;
-    opened.known[path].has_states = has_states;
+    opened.known[path].states = states;
   }
   std::erase_if(opened.identities, [](const auto& entry) { return entry.second.expired(); });
   opened.identities.emplace_back(path, identity);
   return OpenedFolder{io, std::move(identity)};
+}
+
+void DoubtStateFolder(const std::string& path) {
+  OpenedFolders& opened = OpenedFolders::OfProcess();
+  const std::lock_guard lock(opened.mutex);
+  opened.known.at(path).doubted = true;
 }
 
 std::string PinStateFolders() {

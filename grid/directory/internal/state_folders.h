@@ -27,6 +27,8 @@ struct OpenedFolder {
 // admit it before its first use. In an isolated actor's process it
 // makes nothing for a folder that the member has pinned, and returns the member's identity.
 absl::StatusOr<OpenedFolder> OpenStateFolder(const std::string& folder);
+// Has the guards judge a folder of StateFolders again before its next use, with a new count of its states.
+void DoubtStateFolder(const std::string& path);
 // NAME=VALUE for the environment of an isolated actor's process: the identities of the open folders.
 std::string PinStateFolders();
 // The absolute path without dots and a final slash. Symbolic links stay, because they differ by machine.

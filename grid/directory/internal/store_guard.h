@@ -3,6 +3,7 @@
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_STORE_GUARD_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_STORE_GUARD_H_
 
+#include <cstddef>
 #include <memory>
 #include <string>
 
@@ -12,9 +13,10 @@ namespace grid::internal {
 
 // A state folder, as it was last read.
 struct StateFolder {
-  std::string id = {};  // empty if it never had one
-  bool has_states = false;
-  bool in_use = false;  // the guards have admitted it
+  std::string id = {};       // empty if it never had one
+  size_t states = 0;         // CountStates
+  bool in_use = false;       // the guards have admitted it
+  bool began_empty = false;  // it had no states then
 };
 
 class StoreGuard {
@@ -23,7 +25,8 @@ class StoreGuard {
 
   // ManagerOptions::cluster of the member.
   virtual const std::string& cluster() const = 0;
-  // Before the first use of the folder at `path`. kUnavailable says why it is not the cluster's folder.
+  // Before the first use of the folder at `path`, and after DoubtStateFolder. kUnavailable says
+  // why it is not the cluster's folder.
   virtual absl::Status Admit(const std::string& path, const StateFolder& folder) = 0;
 };
 

@@ -5,6 +5,7 @@
 #include <ranges>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "grid/base/text_cursor.h"
@@ -14,41 +15,39 @@ namespace grid::internal {
 namespace {
 
 constexpr char kFolderNote[] = "folder-";
-constexpr char kEmptyFolder[] = "empty", kAwaitsFolder[] = "refused for ";
+constexpr char kAwaitsFolder[] = "refused for ";
 
 // What `other` says of the folder that corresponds to ours. Nothing if it has none, or serves other states.
 std::optional<FolderReport> ReportOnFolder(const Member& self, const Member& other,
                                            const std::string& path, bool is_own_store) {
   const std::vector<std::string_view> ours = self.Kinds(), theirs = other.Kinds();
   const bool share_a_kind = std::ranges::find_first_of(ours, theirs) != ours.end();
-  if (!share_a_kind && !ours.empty() && !theirs.empty()) return std::nullopt;
+  // Compare two members without kinds too, because their program may start its actors itself.
+  if (!share_a_kind && !(ours.empty() && theirs.empty())) return std::nullopt;
   ComparedSettings settings = PublishedSettingsOf(other);
   const bool by_store = is_own_store && share_a_kind && settings.contains(kOwnStoreSetting);
-  const std::string id = settings[by_store ? kOwnStoreSetting : path];
-  if (id.empty() || id == kMissingFolderId) return std::nullopt;
-  absl::string_view note = settings[kFolderNote + id];
-  return FolderReport{
-      .incarnation = other.incarnation,
-      .id = id,
-      .has_states = note.empty(),
-      .awaited = absl::ConsumePrefix(&note, kAwaitsFolder) ? std::string(note) : ""};
+  FolderReport report{other.incarnation, settings[by_store ? kOwnStoreSetting : path]};
+  if (report.id.empty() || report.id == kMissingFolderId) return std::nullopt;
+  absl::string_view note = settings[kFolderNote + report.id];
+  if (absl::ConsumePrefix(&note, kAwaitsFolder)) {
+    report.awaited = std::string(note);
+  } else if (!absl::SimpleAtoi(note, &report.states)) {
+    report.states =
+        1;  // release c5254ebc publishes no count, so let it outrank only an empty folder
+  }
+  return report;
 }
 
 }  // namespace
 
 std::string JudgeFolder(const FolderReport& own, std::vector<FolderReport> others) {
+  others.push_back(own);
   std::ranges::sort(others, {}, &FolderReport::incarnation);
-  const auto is_older = [&](const FolderReport& other) {
-    return other.incarnation < own.incarnation;
-  };
-  const bool has_states = own.has_states && own.awaited.empty();
-  const auto holder = std::ranges::find_if(others, &FolderReport::has_states);
-  if (holder != others.end() && (!has_states || is_older(*holder))) return holder->id;
-  if (has_states) return own.id;
-  const FolderReport& oldest = !others.empty() && is_older(others.front()) ? others.front() : own;
-  if (!oldest.awaited.empty()) return oldest.awaited;
+  const auto states = [](const FolderReport& one) { return one.awaited.empty() ? one.states : 0; };
+  const FolderReport& best = *std::ranges::max_element(others, {}, states);  // the first of equals
+  if (!best.awaited.empty()) return best.awaited;
   // An older member that has our folder and awaits no other shows that the cluster's was replaced.
-  return own.awaited.empty() || oldest.id == own.id ? oldest.id : own.awaited;
+  return states(best) > 0 || own.awaited.empty() || best.id == own.id ? best.id : own.awaited;
 }
 
 bool RefusesFolder(const ComparedSettings& settings) {
@@ -80,6 +79,10 @@ bool FolderAgreement::Review() {
   bool refused = false;
   for (const auto& [path, folder] : StateFolders()) {
     if (!folder.in_use && !folder.id.empty()) refused |= !Admit(path, folder).ok();
+    if (!folder.in_use || !folder.began_empty) continue;
+    // Leave the verdict to the next use, because our count of the states may be old.
+    const std::lock_guard lock(mutex_);
+    if (Expected(path, folder).value_or(folder.id) != folder.id) DoubtStateFolder(path);
   }
   return refused;
 }
@@ -91,17 +94,15 @@ void FolderAgreement::AddTo(ComparedSettings& settings) const {
     if (!IsCompared(path)) settings.erase(path);
     if (!settings.contains(path)) continue;
     if (path == own_store_) settings[kOwnStoreSetting] = folder.id;
-    if (awaited_.contains(path) && !folder.in_use) {
-      settings[kFolderNote + folder.id] = kAwaitsFolder + awaited_.at(path);
-    } else if (!folder.has_states) {
-      settings[kFolderNote + folder.id] = kEmptyFolder;
-    }
+    const bool refused = awaited_.contains(path) && !folder.in_use;
+    settings[kFolderNote + folder.id] =
+        refused ? kAwaitsFolder + awaited_.at(path) : std::to_string(folder.states);
   }
 }
 
-absl::Status FolderAgreement::Admit(const std::string& path, const StateFolder& folder) {
-  const std::lock_guard lock(mutex_);
-  if (members_ == nullptr || !IsCompared(path)) return absl::OkStatus();
+absl::StatusOr<std::string> FolderAgreement::Expected(const std::string& path,
+                                                      const StateFolder& folder) const {
+  if (members_ == nullptr || !IsCompared(path)) return folder.id;
   const absl::StatusOr<std::vector<Member>> members = members_();
   if (!members.ok()) return members.status();
   const Member& self = members->front();
@@ -110,17 +111,24 @@ absl::Status FolderAgreement::Admit(const std::string& path, const StateFolder& 
     if (auto report = ReportOnFolder(self, other, path, path == own_store_))
       others.push_back(*std::move(report));
   }
-  std::string& awaited = awaited_[path];
-  awaited =
-      JudgeFolder({self.incarnation, folder.id, folder.has_states, awaited}, std::move(others));
-  if (awaited == folder.id) {
-    awaited_.erase(path);
-    return absl::OkStatus();
-  }
+  // Count a user of its folder as the oldest member, because a lost lease gives it a new incarnation.
+  FolderReport own{folder.in_use ? 0 : self.incarnation, folder.id, folder.states};
+  if (!folder.in_use && awaited_.contains(path)) own.awaited = awaited_.at(path);
+  return JudgeFolder(own, std::move(others));
+}
+
+absl::Status FolderAgreement::Admit(const std::string& path, const StateFolder& folder) {
+  const std::lock_guard lock(mutex_);
+  const absl::StatusOr<std::string> expected = Expected(path, folder);
+  if (!expected.ok()) return expected.status();
+  awaited_.erase(path);
+  if (*expected == folder.id) return absl::OkStatus();
+  awaited_[path] = *expected;
   return absl::UnavailableError(absl::StrCat(
       Quoted(path), " is not the cluster's state folder: its id is ", Quoted(folder.id), ", not ",
-      Quoted(awaited), "; mount the shared folder, or set --may-differ ", Quoted(path),
-      " (NodeOptions::may_differ) if each member has its own"));
+      Quoted(*expected),
+      "; mount the shared folder, restart this member if that is mounted, or set --may-differ ",
+      Quoted(path), " (NodeOptions::may_differ) if each member has its own"));
 }
 
 }  // namespace grid::internal

@@ -1,14 +1,17 @@
 // FolderAgreement: keeps a member from using a state folder that is not its cluster's, such as a bare mount
-// point. It judges a folder until its first use, by what the members publish in their ComparedSettings:
+// point. It judges by what the members publish in their ComparedSettings:
 //
 //   "/var/lib/shop"=5f0c, state=5f0c    the id, by the folder's path and as the node's own store
-//   folder-5f0c=empty                   the folder with that id has no states
+//   folder-5f0c=12                      the folder with that id has 12 states
 //   folder-5f0c="refused for 77a1"      the member refuses it, and awaits the folder with that id
+//
+// A folder that is in use stays admitted, unless it began empty and another one has more states.
 //
 // Any thread.
 #ifndef GRID_GRID_NODE_OPTIONS_FOLDER_AGREEMENT_H_
 #define GRID_GRID_NODE_OPTIONS_FOLDER_AGREEMENT_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -29,12 +32,13 @@ namespace grid::internal {
 struct FolderReport {
   uint64_t incarnation = 0;  // smaller for an older member
   std::string id = {};
-  bool has_states = false;
+  size_t states = 0;
   std::string awaited = {};  // the id of the folder for which it refuses its own
 };
 
-// Returns the id of the cluster's folder: that of the oldest member that has states. Without such a
-// member, it is the one that the oldest member has or awaits. A refused folder counts as having no states.
+// Returns the id of the cluster's folder: the one with the most states, and among equals the oldest
+// member's. States are never deleted, so the folder that has served for longest has the most. A refused
+// folder counts as having none. If no folder has any, it is the one that the oldest member has or awaits.
 std::string JudgeFolder(const FolderReport& own, std::vector<FolderReport> others);
 
 // Whether a member with these settings refuses one of its folders.
@@ -50,8 +54,8 @@ class FolderAgreement final : public StoreGuard {
 
   // Null ends the use of the former function. Without one, every folder is admitted.
   void SetMembers(Members members);
-  // Judges the folders that are not in use, so that a refusal outlasts the other members. Returns whether
-  // any is refused.
+  // Judges the folders without waiting for a use, so that a refusal outlasts the other members. Returns
+  // whether any is refused.
   bool Review();
   // Adds the entries that ComparedSettingsOf lacks.
   void AddTo(ComparedSettings& settings) const;
@@ -61,6 +65,9 @@ class FolderAgreement final : public StoreGuard {
 
  private:
   bool IsCompared(const std::string& path) const;
+  // The id of the cluster's folder at `path`, or the error of `members_`.
+  absl::StatusOr<std::string> Expected(const std::string& path, const StateFolder& folder) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::string cluster_, own_store_;
   std::vector<std::string> exempt_;  // paths

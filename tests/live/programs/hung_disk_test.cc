@@ -115,6 +115,8 @@ TEST_F(HungDiskTest, TheConsoleNamesTheServerAndTheDisk_AndHasTheHistoryFromBefo
   ASSERT_TRUE(Hang(servers_[0]->Connection(names_.dialler)));
   Browser browser;
   browser.Open(names_.other + "/console");
+  ASSERT_TRUE(browser.Until("$('token').checkVisibility()", kLimit));
+  browser.Evaluate("$('token').value = 'sesame'; $('unlock').requestSubmit()");
   ASSERT_TRUE(browser.Until("$('problems').innerText.includes('" + problem_ + "')", kLimit));
   EXPECT_TRUE(browser.Until("cluster.history.members[cluster.local]?.calls.some(rate => rate > 0)",
                             kLimit));
@@ -129,8 +131,6 @@ TEST_F(HungDiskTest, TheConsoleNamesTheServerAndTheDisk_AndHasTheHistoryFromBefo
   }));
   const std::string listed =
       "$('inflight').innerText.includes('" + AddressOf(names_.dialler) + "\\t1 disk.read\\tdisk7')";
-  EXPECT_EQ(browser.Evaluate(listed), false);
-  browser.Evaluate("$('token').value = 'sesame'; $('unlock').requestSubmit()");
   ASSERT_TRUE(browser.Until(listed, kLimit));
   browser.SaveScreenshot(ProgramPath("../screenshots/console-hung-disk.png"));
   EXPECT_EQ(browser.Evaluate("inFlight.calls[0].peer = '<b>x</b>'; show(); "

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <random>
@@ -14,7 +16,7 @@ namespace grid::internal::folder_agreement_test {
 namespace {
 
 TEST(JudgeFolder, FollowsItsTable) {
-  constexpr bool kStates = true, kNone = false;
+  constexpr size_t kStates = 8, kNone = 0;
   const struct {
     const char* situation;
     FolderReport own;
@@ -27,6 +29,7 @@ TEST(JudgeFolder, FollowsItsTable) {
       {"stale states", {5, "stale", kStates}, {{1, "a", kStates}}, "a"},
       {"a later member with stale states", {5, "a", kStates}, {{9, "stale", kStates}}, "a"},
       {"an older bare mount point", {5, "a", kStates}, {{1, "bare", kNone}}, "a"},
+      {"an older one that has served a call", {5, "a", kStates}, {{1, "bare", 1}}, "a"},
       {"a first start", {5, "b", kNone}, {{3, "c", kNone}, {1, "a", kNone}}, "a"},
       {"the holder has stopped", {5, "stale", kStates, "a"}, {}, "a"},
       {"only a refused member is left", {5, "b", kNone}, {{1, "b", kNone, "a"}}, "a"},
@@ -37,20 +40,25 @@ TEST(JudgeFolder, FollowsItsTable) {
     EXPECT_EQ(JudgeFolder(row.own, row.others), row.expected) << row.situation;
 }
 
-// Members stop, and start with or without their volume. One of them always runs.
+// Members stop, and start with their volume, or with a folder that is empty or has fewer states.
+// One of them always runs.
 TEST(JudgeFolder, OnlyTheSharedFolderServesThroughRandomRestarts) {
   for (const uint64_t seed : testing::Seeds(200)) {
     SCOPED_TRACE(seed);
     std::mt19937_64 random(seed);
-    std::map<uint64_t, FolderReport> running = {{0, {1, "shared", true}}};
+    std::map<uint64_t, FolderReport> running = {{0, {1, "shared", 20}}};
     for (uint64_t time = 2; time < 60; ++time) {
       const uint64_t member = random() % 4;
       if (running.contains(member)) {
         if (running.size() > 1) running.erase(member);
       } else if (random() % 2 == 0) {
-        running[member] = {time, "shared", true};
+        running[member] = {time, "shared", 20};
       } else {
-        running[member] = {time, "bare" + std::to_string(member % 2), false};
+        // Only a member with the shared folder can show that stale states are fewer.
+        const bool has_holder =
+            std::ranges::any_of(running, [](const auto& one) { return one.second.id == "shared"; });
+        running[member] = {time, "bare" + std::to_string(member % 2),
+                           has_holder ? random() % 3 * 9 : 0};
       }
       for (auto& [number, own] : running) {
         std::vector<FolderReport> others;

@@ -23,9 +23,8 @@ absl::Status JudgeOwner(EtcdGateway& gateway, const std::string& cluster,
   const std::string text =
       absl::StrCat("the prefix ", Quoted(prefix), " belongs to the cluster ",
                    Quoted(EtcdBytes(pairs[0], "value")), ", not to ", Quoted(cluster),
-                   ": give each cluster its own --etcd-prefix (EtcdOptions::prefix); if the "
-                   "cluster was renamed, "
-                   "delete etcd's key ",
+                   ": give each cluster its own --etcd-prefix (EtcdOptions::prefix); if the first "
+                   "name is outdated or a mistake, delete etcd's key ",
                    Quoted(etcd::ClusterKey(prefix)));
   return WithErrorKind(absl::PermissionDeniedError(text), "two clusters share a prefix in etcd");
 }
