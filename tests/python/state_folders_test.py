@@ -36,18 +36,19 @@ KEYS = [f"shop/total/{number}" for number in range(8)]
 
 
 class Cluster(contextlib.ExitStack):
-    """A voter without actors, a client, and members that come and go."""
+    """A member without actors that shows the status, a client, and members that come and go."""
 
-    def __init__(self, root):
+    def __init__(self, root, etcd):
         super().__init__()
         self.root, self.names, self.running = root, [free_address() for _ in range(3)], {}
+        self.options = {"directory": etcd, "etcd_prefix": f"{root.name}/"}
         (root / "member.py").write_text(MEMBER)
-        self.voter = self.enter_context(grid.Node(local=(voter := free_address()), members=self.names, voters=[voter]))
-        self.client = self.enter_context(grid.Node(members=[voter], start_timeout=LIMIT))
+        self.witness = self.enter_context(grid.Node(local=free_address(), start_timeout=LIMIT, **self.options))
+        self.client = self.enter_context(grid.Node(start_timeout=LIMIT, **self.options))
 
     def start(self, number, folder, state=ONE_PATH, kind="shop/total", placement="spread", **options):
         (self.root / folder).mkdir(exist_ok=True)
-        options.update(local=self.names[number], members=self.names, voters=[self.voter.name], state=state)
+        options.update(self.options, local=self.names[number], state=state)
         arguments = json.dumps([str(self.root / folder), kind, placement, options])
         self.running[number] = self.enter_context(Program(sys.executable, self.root / "member.py", arguments))
         self.running[number].await_output("ready")
@@ -65,7 +66,7 @@ class Cluster(contextlib.ExitStack):
         return totals
 
     def status(self):
-        return gridctl("status", "--remote", self.voter.name)
+        return gridctl("status", "--remote", self.witness.name)
 
     def assert_refused(self):
         with pytest.raises(grid.Unavailable, match="is not the cluster's state folder"):
@@ -73,8 +74,8 @@ class Cluster(contextlib.ExitStack):
 
 
 @pytest.fixture
-def cluster(tmp_path):
-    with Cluster(tmp_path) as made:
+def cluster(tmp_path, etcd):
+    with Cluster(tmp_path, etcd) as made:
         yield made
 
 
