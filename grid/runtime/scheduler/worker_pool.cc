@@ -423,7 +423,8 @@ bool WorkerPool::AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock) {
   // The tasks that wait are at a limit. An adaptive one can end without any other event.
   if (scheduler_.waiting() > 0) Watch();
   const size_t threads = options_.scheduler.threads;
-  const auto woken = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+  // Skip the analysis, which can't see that the condition calls this with the lock held.
+  const auto woken = [&]() ABSL_NO_THREAD_SAFETY_ANALYSIS {
     return self.wanted || (stopping_ && !self.lent);
   };
   idle_.push_back(&self);
