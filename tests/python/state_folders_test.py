@@ -142,6 +142,49 @@ def test_a_member_with_stale_states_is_refused(cluster):
     assert cluster.add(1) == [101] * len(KEYS)
 
 
+def test_a_member_with_more_stale_states_does_not_displace_a_shared_folder(cluster):
+    cluster.start(2, "stale")
+    cluster.add(7)
+    cluster.stop(2)
+    cluster.start(0, "volume")
+    assert cluster.add(100, KEYS[:6]) == [100] * 6
+    cluster.start(1, "volume")
+    cluster.start(2, "stale")
+    until(lambda: "members differ in the id" in cluster.status())
+    cluster.add(0, KEYS[:6])
+    cluster.stop(2)
+    cluster.stop(1)
+    assert cluster.add(1, KEYS[:6]) == [101] * 6
+
+
+def test_a_member_that_was_refused_for_another_bare_folder_takes_its_volume(cluster):
+    cluster.start(0, "volume")
+    assert cluster.add(100) == [100] * len(KEYS)
+    cluster.stop(0)
+    cluster.start(0, "bare0")
+    cluster.start(1, "bare1")
+    cluster.stop(0)
+    until(lambda: "is not the cluster's, so loads and saves fail" in cluster.status())
+    (cluster.root / "bare1/state").rename(cluster.root / "covered")
+    (cluster.root / "bare1/state").symlink_to(cluster.root / "volume/state")
+    assert cluster.add(1) == [101] * len(KEYS)
+
+
+def test_other_files_do_not_hide_the_states(cluster):
+    cluster.start(0, "volume")
+    assert cluster.add(100, KEYS[:2]) == [100] * 2
+    cluster.stop(0)
+    # Make many large folders, so that one is listed before the states.
+    states = cluster.root / "volume/state"
+    for number in range(20):
+        (states / f"other{number}").mkdir()
+        for file in range(1001):
+            (states / f"other{number}/{file}").touch()
+    cluster.start(1, "bare")
+    cluster.start(0, "volume")
+    assert cluster.add(1, KEYS[:2]) == [101] * 2
+
+
 def test_a_member_without_kinds_has_no_say(cluster):
     cluster.start(0, "bare", kind=None)
     cluster.start(1, "volume")

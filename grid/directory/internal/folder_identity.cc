@@ -43,11 +43,11 @@ size_t CountStates(const std::filesystem::path& folder) {
   constexpr size_t kMaxStates = 100, kMaxEntries = 1'000;
   size_t states = 0, entries = 0;
   std::error_code error;
-  for (fs::recursive_directory_iterator
-           entry(folder, fs::directory_options::skip_permission_denied, error),
-       end;
-       !error && entry != end && states < kMaxStates && ++entries <= kMaxEntries;
-       entry.increment(error)) {
+  fs::recursive_directory_iterator entry(folder, fs::directory_options::skip_permission_denied,
+                                         error);
+  for (; !error && entry != fs::end(entry) && states < kMaxStates; entry.increment(error)) {
+    // Count a folder that is too large to search as full, because it is no bare mount point.
+    if (++entries > kMaxEntries) return kMaxStates;
     const std::string name = entry->path().filename();
     if (name == "!state") ++states;
     if (name.starts_with('!')) entry.disable_recursion_pending();

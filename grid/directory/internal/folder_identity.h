@@ -23,7 +23,8 @@ namespace grid::internal {
 
 // kNotFound only if the folder or its id does not exist. `flags` are further ones for open.
 absl::StatusOr<std::string> ReadFolderId(const std::string& folder, int flags = 0);
-// The number of names that have a state or a fence in the folder, up to 100. It waits for the disk.
+// The number of names that have a state or a fence in the folder, up to 100, which a folder with over
+// 1,000 entries always gets. It waits for the disk.
 size_t CountStates(const std::filesystem::path& folder);
 
 class FolderIdentity {

@@ -32,8 +32,8 @@ std::optional<FolderReport> ReportOnFolder(const Member& self, const Member& oth
   if (absl::ConsumePrefix(&note, kAwaitsFolder)) {
     report.awaited = std::string(note);
   } else if (!absl::SimpleAtoi(note, &report.states)) {
-    report.states =
-        1;  // release c5254ebc publishes no count, so let it outrank only an empty folder
+    // Let it outrank only an empty folder, because release c5254ebc publishes no count.
+    report.states = 1;
   }
   return report;
 }
@@ -94,14 +94,21 @@ void FolderAgreement::AddTo(ComparedSettings& settings) const {
     if (!IsCompared(path)) settings.erase(path);
     if (!settings.contains(path)) continue;
     if (path == own_store_) settings[kOwnStoreSetting] = folder.id;
-    const bool refused = awaited_.contains(path) && !folder.in_use;
+    const std::string awaited = Awaited(path, folder);
     settings[kFolderNote + folder.id] =
-        refused ? kAwaitsFolder + awaited_.at(path) : std::to_string(folder.states);
+        awaited.empty() ? std::to_string(folder.states) : kAwaitsFolder + awaited;
   }
 }
 
+std::string FolderAgreement::Awaited(const std::string& path, const StateFolder& folder) const {
+  const auto refusal = refusals_.find(path);
+  if (folder.in_use || refusal == refusals_.end()) return "";
+  // Judge a newly mounted folder by its own states, because the awaited one may be bare too.
+  return folder.id != refusal->second.id && folder.states > 0 ? "" : refusal->second.awaited;
+}
+
 absl::StatusOr<std::string> FolderAgreement::Expected(const std::string& path,
-                                                      const StateFolder& folder) const {
+                                                      const StateFolder& folder) {
   if (members_ == nullptr || !IsCompared(path)) return folder.id;
   const absl::StatusOr<std::vector<Member>> members = members_();
   if (!members.ok()) return members.status();
@@ -111,9 +118,12 @@ absl::StatusOr<std::string> FolderAgreement::Expected(const std::string& path,
     if (auto report = ReportOnFolder(self, other, path, path == own_store_))
       others.push_back(*std::move(report));
   }
+  if (std::ranges::contains(others, folder.id, &FolderReport::id)) shared_.insert(path);
+  // Keep a folder that serves several members, or one member with stale states would displace it.
+  if (folder.in_use && shared_.contains(path)) return folder.id;
   // Count a user of its folder as the oldest member, because a lost lease gives it a new incarnation.
-  FolderReport own{folder.in_use ? 0 : self.incarnation, folder.id, folder.states};
-  if (!folder.in_use && awaited_.contains(path)) own.awaited = awaited_.at(path);
+  const FolderReport own{folder.in_use ? 0 : self.incarnation, folder.id, folder.states,
+                         Awaited(path, folder)};
   return JudgeFolder(own, std::move(others));
 }
 
@@ -121,9 +131,9 @@ absl::Status FolderAgreement::Admit(const std::string& path, const StateFolder& 
   const std::lock_guard lock(mutex_);
   const absl::StatusOr<std::string> expected = Expected(path, folder);
   if (!expected.ok()) return expected.status();
-  awaited_.erase(path);
+  refusals_.erase(path);
   if (*expected == folder.id) return absl::OkStatus();
-  awaited_[path] = *expected;
+  refusals_[path] = {.id = folder.id, .awaited = *expected};
   return absl::UnavailableError(absl::StrCat(
       Quoted(path), " is not the cluster's state folder: its id is ", Quoted(folder.id), ", not ",
       Quoted(*expected),

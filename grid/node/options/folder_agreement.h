@@ -5,7 +5,8 @@
 //   folder-5f0c=12                      the folder with that id has 12 states
 //   folder-5f0c="refused for 77a1"      the member refuses it, and awaits the folder with that id
 //
-// A folder that is in use stays admitted, unless it began empty and another one has more states.
+// A folder that is in use stays admitted, unless it began empty, no other member was seen with it, and
+// another one has more states.
 //
 // Any thread.
 #ifndef GRID_GRID_NODE_OPTIONS_FOLDER_AGREEMENT_H_
@@ -16,6 +17,7 @@
 #include <functional>
 #include <map>
 #include <mutex>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -64,16 +66,24 @@ class FolderAgreement final : public StoreGuard {
   absl::Status Admit(const std::string& path, const StateFolder& folder) override;
 
  private:
+  struct Refusal {
+    std::string id, awaited;
+  };
+
   bool IsCompared(const std::string& path) const;
+  // FolderReport::awaited of this member.
+  std::string Awaited(const std::string& path, const StateFolder& folder) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // The id of the cluster's folder at `path`, or the error of `members_`.
-  absl::StatusOr<std::string> Expected(const std::string& path, const StateFolder& folder) const
+  absl::StatusOr<std::string> Expected(const std::string& path, const StateFolder& folder)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::string cluster_, own_store_;
   std::vector<std::string> exempt_;  // paths
   mutable std::mutex mutex_;
   Members members_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::string, std::string> awaited_ ABSL_GUARDED_BY(mutex_);  // ids, by refused path
+  std::map<std::string, Refusal> refusals_ ABSL_GUARDED_BY(mutex_);  // by path
+  std::set<std::string> shared_ ABSL_GUARDED_BY(mutex_);  // paths whose id another member has had
 };
 
 }  // namespace grid::internal
