@@ -1,5 +1,6 @@
 """A member whose state folder is not the cluster's serves no state. Each member is a process in its own folder."""
 import contextlib
+import itertools
 import json
 import sys
 
@@ -21,12 +22,18 @@ class Total(grid.Actor):
         self.total += amount
         return self.total
 
+class Probe(grid.Actor):
+    @grid.on("ping")
+    def ping(self, _):
+        return True
+
 if __name__ == "__main__":
-    folder, kind, placement, options = json.loads(sys.argv[1])
+    folder, kind, probe, placement, options = json.loads(sys.argv[1])
     os.chdir(folder)
     node = grid.Node(start_timeout=60, **options)
     if kind:
         node.host(kind, Total, placement=placement)
+        node.host(probe, Probe)
     with node:
         print("ready", flush=True)
         node.serve()
@@ -42,6 +49,7 @@ class Cluster(contextlib.ExitStack):
         super().__init__()
         self.root, self.names, self.running = root, [free_address() for _ in range(3)], {}
         self.options = {"directory": etcd, "etcd_prefix": f"{root.name}/"}
+        self.starts = itertools.count()
         (root / "member.py").write_text(MEMBER)
         self.witness = self.enter_context(grid.Node(local=free_address(), start_timeout=LIMIT, **self.options))
         self.client = self.enter_context(grid.Node(start_timeout=LIMIT, **self.options))
@@ -49,10 +57,18 @@ class Cluster(contextlib.ExitStack):
     def start(self, number, folder, state=ONE_PATH, kind="shop/total", placement="spread", **options):
         (self.root / folder).mkdir(exist_ok=True)
         options.update(self.options, local=self.names[number], state=state)
-        arguments = json.dumps([str(self.root / folder), kind, placement, options])
+        probe = f"probe/start{next(self.starts)}"
+        arguments = json.dumps([str(self.root / folder), kind, probe, placement, options])
         self.running[number] = self.enter_context(Program(sys.executable, self.root / "member.py", arguments))
         self.running[number].await_output("ready")
-        until(lambda: self.names[number] in self.client.group().servers)
+        # Wait for a kind that only this process hosts, because the client may still list its predecessor.
+        until(lambda: not kind or self.answers(f"{probe}/0"))
+
+    def answers(self, name):
+        try:
+            return self.client.actor(name).call("ping", None, timeout=0.2)
+        except grid.Error:
+            return False
 
     def stop(self, number):
         self.running[number].terminate()
@@ -126,7 +142,7 @@ def test_a_member_that_has_served_alone_without_its_volume_yields_too(cluster):
     cluster.start(1, "bare")
     assert cluster.add(0, KEYS[:1]) == [0]  # it has no id to compare
     cluster.start(0, "volume")
-    until(lambda: "members differ in the id" in cluster.status())
+    cluster.running[1].await_output("members differ in the id")
     assert cluster.add(1) == [101] * len(KEYS)
 
 

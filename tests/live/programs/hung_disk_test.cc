@@ -12,6 +12,7 @@
 #include "grid/testing/capture_log.h"
 #include "tests/live/default_pair.h"
 #include "tests/live/programs/browser.h"
+#include "tests/live/programs/console_fixture.h"
 #include "tests/live/tools_fixture.h"
 
 namespace grid::live {
@@ -138,7 +139,7 @@ TEST_F(HungDiskTest, TheConsoleNamesTheServerAndTheDisk_AndHasTheHistoryFromBefo
             "from <b>x</b>");
   browser.Evaluate("$('lock').click()");
   EXPECT_EQ(browser.Evaluate(listed), false);
-  EXPECT_THAT(browser.errors(), ::testing::IsEmpty());
+  EXPECT_THAT(browser.errors(), OnlyRefusedWhileLocked());
 }
 
 TEST_F(HungDiskTest, ANodeWithoutAFreeWorkerReportsItsCallsAndLimits) {
