@@ -449,13 +449,13 @@ bool WorkerPool::AwaitWork(Worker& self, std::unique_lock<std::mutex>& lock) {
 
 void WorkerPool::Monitor() {
   using Clock = std::chrono::steady_clock;
-  const auto stopping = [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stopping_; };
+  const auto stopping = [this]() ABSL_NO_THREAD_SAFETY_ANALYSIS { return stopping_; };
   Clock::time_point quiet_until = Clock::time_point::min();
   Clock::time_point next_check = Clock::time_point::max();
   bool was_exhausted = false;
   std::unique_lock lock(mutex_);
   while (!stopping_) {
-    const auto has_work = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    const auto has_work = [&]() ABSL_NO_THREAD_SAFETY_ANALYSIS {
       return watching_ || !ended_.empty() || stopping_ || watchdog_due_;
     };
     watch_.wait_until(lock, next_check, has_work);
