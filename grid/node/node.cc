@@ -99,7 +99,7 @@ absl::Status CheckMayDial(const Manager& manager, const NodeOptions& options) {
   return internal::InNodeOptions(status);
 }
 
-// The other members probably have names like this one's, and the DialRule refuses those that are not listed.
+// Warns if this node's name has no TLS, because the DialRule refuses unlisted members with such names.
 void WarnOfPlainMembers(const Manager& manager, const NodeOptions& options) {
   const bool learns_members = internal::IsEtcd(options) || !options.join.empty() ||
                               !options.allow_join.empty() || !options.discovery.empty() ||

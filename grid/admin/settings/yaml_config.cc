@@ -63,7 +63,7 @@ bool GuardsTheNode(const std::string& key) {
          key.ends_with("-ca") || key.ends_with("-cert");
 }
 
-// Whether `later` lacks a value of `earlier`, which would stay in force although it is meant to go.
+// Whether `later` omits a value of `earlier`. Repeated lists are merged, so that value would still apply.
 bool Withdraws(const std::vector<std::string>& later, const std::vector<std::string>& earlier) {
   return !std::ranges::all_of(
       earlier, [&](const std::string& value) { return std::ranges::contains(later, value); });

@@ -151,8 +151,8 @@ absl::StatusOr<uint64_t> FolderIdentity::Check() {
     refusal_ = std::move(verdict);
     admitted_ |= refusal_.ok();
   }
-  // Let another folder take the place only of one that has served no state, because actors would save that
-  // state into it.
+  // Forbid a change of folder once this one has been admitted, because actors would save its states into
+  // the new one.
   unused_ = !admitted_;
   if (!refusal_.ok()) return refusal_;
   return mounts_;

@@ -224,7 +224,7 @@ absl::Status ManagerCore::AddPeer(const std::string& host, const std::string& ad
   const absl::StatusOr<std::string> name = NameOf(host);
   if (!name.ok()) return name.status();
   if (absl::Status safe = dial_rule_.CheckOwn(*name, address); !safe.ok()) return safe;
-  // The peers from before the start are the node's list. A later one may belong to another service.
+  // List only the peers from before the start, because a later one may belong to another service.
   IsRunning() ? dial_rule_.Add(*name) : dial_rule_.List(*name);
   return AddMember(host, address, /*listed=*/true).status();
 }
@@ -269,7 +269,7 @@ absl::StatusOr<std::shared_ptr<Peer>> ManagerCore::AddMember(const std::string& 
   const absl::StatusOr<std::string> name = NameOf(host);
   if (!name.ok()) return name.status();
   if (absl::Status checked = CheckDialAddress(address); !checked.ok()) return checked;
-  // Refuse the peer too, or a process could dial in under its name.
+  // Add no peer that we may not dial, because a process could then dial in under its name.
   if (absl::Status safe = dial_rule_.Check(*name, address); !safe.ok()) return safe;
   if (*name == context_.options.local) {
     return absl::InvalidArgumentError(absl::StrCat("peer ", host, " is this manager itself"));
@@ -488,7 +488,7 @@ std::shared_ptr<Peer> ManagerCore::FindOrMissing(const std::string& host) {
   }
   const absl::StatusOr<std::string> name = NameOf(host);
   if (name.ok() && *name == context_.options.local) return Self();
-  // Gossip adds every member as a peer, unless the rule refuses its name.
+  // Report the DialRule's refusal, because only that keeps gossip from adding a member as a peer.
   const absl::Status refused = name.ok() && *name == host && cluster_rules_ != nullptr
                                    ? dial_rule_.Check(host)
                                    : absl::OkStatus();

@@ -11,7 +11,7 @@
 namespace grid::internal {
 namespace {
 
-// `pairs` has the key, if that exists.
+// Returns an error if `request` has failed, or if the ClusterKey in its result `pairs` names another cluster.
 absl::Status JudgeOwner(EtcdGateway& gateway, const std::string& cluster,
                         const absl::Status& request, const std::vector<json::object>& pairs) {
   if (absl::IsPermissionDenied(request)) {
