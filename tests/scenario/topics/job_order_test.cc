@@ -5,6 +5,7 @@
 #include <memory>
 #include <ranges>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -64,25 +65,24 @@ class Workshop {
   const Publisher jobs_;
 };
 
-// The only worker moves again and again, at times that are drawn from the seed.
-class MovingWorker {
+// All workers go at once and return in any order, at times that are drawn from the seed.
+class AbsentWorkers {
  public:
-  explicit MovingWorker(uint64_t seed)
-      : random_(seed), shop_(seed, milliseconds(1 + random_.Below(20))) {}
+  explicit AbsentWorkers(uint64_t seed)
+      : random_(seed),
+        shop_(seed, milliseconds(1 + random_.Below(20))),
+        nodes_(1 + seed % 3, kHost) {}
 
   std::vector<std::string> Go() {
-    int node = kHost;
-    shop_.Start(0, node, Pause());
-    for (int round = 0; round < 12; ++round) {
+    StartAll(/*publishes=*/false);
+    for (int round = 0; round < 8; ++round) {
       Run(milliseconds(100) + Pause(), /*publishes=*/true);
       // The publisher goes on expecting a former holder that has rejected no job.
       const bool publishes = random_.OneIn(2);
-      shop_.Retire(0, node);
+      for (size_t i = 0; i < nodes_.size(); ++i) shop_.Retire(static_cast<int>(i), nodes_[i]);
       Run(Duration(0), publishes);
       Run(Pause(), publishes);
-      node = random_.OneIn(2) ? kHost : kOtherHost;
-      shop_.Start(0, node, Pause());
-      Run(Pause(), publishes);
+      StartAll(publishes);
     }
     shop_.fleet.Finish();
     return Violations();
@@ -92,7 +92,18 @@ class MovingWorker {
  private:
   Duration Pause() { return milliseconds(random_.OneIn(3) ? 0 : random_.Below(300)); }
 
-  // Runs for `time`, and until the worker has started or stopped.
+  void StartAll(bool publishes) {
+    const size_t first = random_.Below(nodes_.size());
+    for (size_t i = 0; i < nodes_.size(); ++i) {
+      const size_t worker = (first + i) % nodes_.size();
+      nodes_[worker] = random_.OneIn(2) ? kHost : kOtherHost;
+      shop_.Start(static_cast<int>(worker), nodes_[worker], Pause());
+      if (random_.OneIn(2)) Run(Pause(), publishes);
+    }
+    Run(Pause(), publishes);
+  }
+
+  // Runs for `time`, and until the workers have started or stopped.
   void Run(Duration time, bool publishes) {
     Fleet& fleet = shop_.fleet;
     for (const TimePoint end = fleet.Now() + time; fleet.Now() < end || shop_.changing > 0;) {
@@ -112,10 +123,58 @@ class MovingWorker {
 
   testing::Random random_;
   Workshop shop_;
+  std::vector<int> nodes_;  // of the workers
 };
 
-TEST(JobOrderTest, JobsStayInOrderWhileTheOnlyWorkerMoves) {
-  RunAllSeeds<MovingWorker>(kSanitized ? 3 : 24);
+TEST(JobOrderTest, JobsStayInOrderWhileAllWorkersMove) {
+  RunAllSeeds<AbsentWorkers>(kSanitized ? 3 : 36);
+}
+
+// The member of all workers crashes, and they start again on it.
+class CrashedWorkers {
+ public:
+  explicit CrashedWorkers(uint64_t seed)
+      : random_(seed), shop_(seed, milliseconds(1 + random_.Below(20))) {}
+
+  std::vector<std::string> Go() {
+    Fleet& fleet = shop_.fleet;
+    const int workers = 2 + static_cast<int>(random_.Below(2));
+    for (int i = 0; i < workers; ++i) shop_.Start(i, kHost, Duration(0));
+    Run(seconds(2));
+    fleet.simulation.Crash(kHost);
+    Run(seconds(1 + random_.Below(25)));
+    fleet.simulation.Start(kHost);
+    Run(seconds(1));
+    for (int i = 0; i < workers; ++i) {
+      shop_.Start(i, kHost, Duration(0));
+      Run(milliseconds(random_.OneIn(2) ? 0 : random_.Below(2000)));
+    }
+    Run(seconds(30));
+    fleet.Finish();
+    // Allow one late job, because the one in flight at the crash may have been executed.
+    size_t late = 0, latest = 0;
+    for (const size_t job : shop_.handled)
+      late += job < std::exchange(latest, std::max(latest, job));
+    if (late <= 1 && shop_.handled.size() + 1 >= fleet.lines.size()) return {};
+    return {absl::StrCat("of ", fleet.lines.size(),
+                         " jobs, these ran: ", absl::StrJoin(shop_.handled, " "))};
+  }
+  const std::string& story() const { return shop_.fleet.simulation.story(); }
+
+ private:
+  void Run(Duration time) {
+    for (const TimePoint end = shop_.fleet.Now() + time; shop_.fleet.Now() < end;) {
+      shop_.Publish();
+      shop_.fleet.simulation.RunFor(milliseconds(50 + random_.Below(400)));
+    }
+  }
+
+  testing::Random random_;
+  Workshop shop_;
+};
+
+TEST(JobOrderTest, JobsStayInOrderAfterACrashOfAllWorkers) {
+  RunAllSeeds<CrashedWorkers>(kSanitized ? 2 : 12);
 }
 
 TEST(JobOrderTest, NewJobsWaitForTheWorkerThatHasGoneLast) {

@@ -9,6 +9,51 @@
 
 namespace grid::internal {
 
+bool PublisherCore::KeepsJobsInOrder() const {
+  return options_.max_under_way == 1 && waits_for_slow_ && audience_.grouped();
+}
+
+Subscribers PublisherCore::BusyWorkers() const {
+  Subscribers busy;
+  if (publications_.queued() == 0 || !KeepsJobsInOrder()) return busy;
+  for (const auto& [key, one] : subscribers_) {
+    if (one->queue.awaited() > 0 && one->by_name == nullptr && audience_.InGroup(*one->target))
+      busy.push_back(one);
+  }
+  return busy;
+}
+
+SubscriberPtr PublisherCore::NextWorker(const SubscriberPtr& chosen, const Subscribers& busy) {
+  if (chosen->by_name != nullptr || !audience_.InGroup(*chosen->target)) return chosen;
+  const size_t segments = GroupSegments();
+  const std::string_view group = GroupOf(chosen->target->target.name, segments);
+  SubscriberPtr absent;
+  for (const SubscriberPtr& one : busy) {
+    // Skip a worker that has gone, because HandOver passes its queue on.
+    if (one->queue.HasKept() || one->presence.ended() || one->successor != nullptr ||
+        GroupOf(one->target->target.name, segments) != group)
+      continue;
+    if (!one->IsAbsent()) return one;
+    if (absent == nullptr || one->queue.awaited() > absent->queue.awaited()) absent = one;
+  }
+  if (absent == nullptr) return chosen;
+  SubscriberPtr present = chosen->IsAbsent() ? StandIn(*chosen, /*present=*/true) : chosen;
+  if (present == nullptr) return absent;
+  MoveJobs(absent, present);
+  return present;
+}
+
+void PublisherCore::MoveJobs(const SubscriberPtr& from, const SubscriberPtr& to) {
+  if (!KeepsJobsInOrder()) return;
+  SubscriberQueue& queue = from->queue;
+  // Leave a deduplicated job that may have been executed, because only its member remembers it.
+  size_t first = queue.sent();
+  while (first < queue.size() && queue[first].call != 0 && queue[first].maybe_executed) ++first;
+  if (first == queue.size()) return;
+  while (first < queue.size()) Enqueue(to, queue.Take(first));
+  if (first == 0 || queue.awaited() == 0) BeginNext(*from);
+}
+
 bool PublisherCore::HasWorker() {
   // Spread refuses an audience that is too large to be addressed.
   if (addressed_.size() != audience_.targets()->size()) return true;
