@@ -5,7 +5,7 @@
 //
 // A step is create, use, idle, lose, remove or churn. It has 64 operations in flight, or all of them
 // with the suffix "-at-once". Each step prints one line of JSON. The first step that fails ends the
-// program with status 1. The caller limits the time.
+// program with status 1. The caller limits the time. GRID_BENCH_DIRECTORY sets NodeOptions::directory.
 #include <malloc.h>
 
 #include <algorithm>
@@ -126,7 +126,10 @@ struct Cluster {
     for (int i = 0; i < kMembers; ++i) names[i] = absl::StrCat("unix:", folder, "/", i);
     std::array<std::thread, kMembers> starts;
     for (int i = 0; i < kMembers; ++i) {
-      nodes[i] = std::make_unique<Node>(NodeOptions{.local = names[i], .members = names});
+      NodeOptions options{.local = names[i], .members = names};
+      if (const char* const directory = std::getenv("GRID_BENCH_DIRECTORY"))
+        options.directory = directory;
+      nodes[i] = std::make_unique<Node>(std::move(options));
       starts[i] = std::thread([this, i] { Require(nodes[i]->Start()); });
     }
     for (std::thread& start : starts) start.join();
@@ -224,12 +227,12 @@ class Thing {
   int first_ = 0, in_flight_ = kInFlight;
 };
 
-class Names final : public Thing {
+class Names : public Thing {
  public:
   using Thing::Thing;
   void Create() override {
     Each([&](int i, const Done& done) {
-      cluster_.host().directory().Register(NameOf(i), Holding::kExclusive, {}, 0ms,
+      cluster_.host().directory().Register(NameOf(i), Holding::kExclusive, attributes(), 0ms,
                                            done.Into(held_[i]));
     });
   }
@@ -247,7 +250,19 @@ class Names final : public Thing {
   }
 
  private:
+  virtual Attributes attributes() const { return {}; }
+
   Items<Registration> held_ = Items<Registration>(count_);
+};
+
+// Names of which each voter keeps a copy.
+class DurableNames final : public Names {
+ public:
+  using Names::Names;
+
+ private:
+  // Spell out kDurable, because this file also builds with the last release.
+  Attributes attributes() const override { return {{"grid-durable", "true"}}; }
 };
 
 // Actors that ActorSystem::Start starts on one member.
@@ -596,6 +611,7 @@ constexpr struct {
   std::unique_ptr<Thing> (*make)(Cluster&, int);
 } kThings[] = {
     {"names", Make<Names>},
+    {"durable", Make<DurableNames>},
     {"local", Make<LocalActors>},
     {"called", Make<HostedActors>},
     {"explicit", Make<ExplicitActors>},

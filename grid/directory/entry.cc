@@ -25,13 +25,23 @@ std::string_view HoldingName(Holding holding) {
   return holding == Holding::kExclusive ? "exclusive" : "shared";
 }
 
+bool IsDurable(const Attributes& attributes) {
+  const auto declared = attributes.find(kDurable);
+  return declared != attributes.end() && declared->second == "true";
+}
+
 absl::Status CheckAttributes(const Attributes& attributes) {
-  if (attributes.size() > kMaxAttributes) {
+  const size_t count = attributes.size() - attributes.count(kDurable);
+  if (count > kMaxAttributes) {
     return absl::InvalidArgumentError(
-        absl::StrCat("attributes: ", attributes.size(), ", more than ", kMaxAttributes));
+        absl::StrCat("attributes: ", count, ", more than ", kMaxAttributes));
   }
   size_t bytes = 0;
   for (const auto& [key, value] : attributes) {
+    if (key == kDurable) {
+      if (value == "true" || value == "false") continue;
+      return RefusedAttribute(key, "the value must be true or false");
+    }
     if (key.empty()) return RefusedAttribute(key, "the key is empty");
     if (key.size() > kMaxAttributeKeyBytes) {
       return RefusedAttribute(

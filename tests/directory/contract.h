@@ -5,6 +5,7 @@
 #ifndef GRID_TESTS_DIRECTORY_CONTRACT_H_
 #define GRID_TESTS_DIRECTORY_CONTRACT_H_
 
+#include "tests/directory/contract_away.h"
 #include "tests/directory/contract_flush.h"
 #include "tests/directory/contract_holding.h"
 #include "tests/directory/contract_leases.h"

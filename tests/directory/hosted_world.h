@@ -47,7 +47,7 @@ class HostedWorld final : public World {
   milliseconds Lease() override { return options_.lease; }
   void ExpectNothingLeft() override {
     cluster_.network().HealAll();
-    ExpectWorkEnds(cluster_);
+    ExpectWorkEnds(cluster_, /*voters=*/OutlivesServer());
     for (int node = 0; node < cluster_.size(); ++node) {
       SCOPED_TRACE(cluster_.name(node));
       const HostedDirectory& hosted = hosted_[node];
@@ -56,7 +56,7 @@ class HostedWorld final : public World {
       EXPECT_EQ(hosted.directory->Stats().watches_interrupted, 0u);
       if (hosted.server == nullptr) continue;
       EXPECT_EQ(hosted.server->Stats().watches, 0u);
-      EXPECT_EQ(hosted.server->ServedWatches(), 0u);
+      EXPECT_LE(hosted.server->ServedWatches(), OutlivesServer() ? 3u : 0u) << "the voters' copies";
     }
   }
 

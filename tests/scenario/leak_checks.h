@@ -15,19 +15,21 @@
 
 namespace grid {
 
-// One line for each gauge of calls or unwritten bytes that is not zero.
-inline std::string DescribeWorkLeft(testing::Cluster& cluster) {
+// One line for each gauge of calls or unwritten bytes that is not zero. With `voters`, each node may
+// have the stream of its copy of the directory.
+inline std::string DescribeWorkLeft(testing::Cluster& cluster, bool voters = false) {
   std::string text;
   for (int node = 0; node < cluster.size(); ++node) {
     if (!cluster.running(node)) continue;
-    const auto add = [&](const char* gauge, uint64_t value) {
-      if (value != 0) absl::StrAppend(&text, cluster.name(node), ": ", gauge, " ", value, "\n");
+    const auto add = [&](const char* gauge, uint64_t value, int allowed = 0) {
+      if (value > static_cast<uint64_t>(allowed))
+        absl::StrAppend(&text, cluster.name(node), ": ", gauge, " ", value, "\n");
     };
     const ManagerStats stats = cluster.manager(node).Stats();
     add("outgoing_requests", stats.total.outgoing_requests);
     add("incoming_requests", stats.total.incoming_requests);
-    add("outgoing_streams", stats.total.outgoing_streams);
-    add("incoming_streams", stats.total.incoming_streams);
+    add("outgoing_streams", stats.total.outgoing_streams, voters ? 1 : 0);
+    add("incoming_streams", stats.total.incoming_streams, voters ? cluster.size() - 1 : 0);
     add("output_bytes", stats.total.output_bytes);
     add("worker_queue", stats.worker_queue);
   }
@@ -35,10 +37,11 @@ inline std::string DescribeWorkLeft(testing::Cluster& cluster) {
 }
 
 // All calls end and all output is written without the help of a stop, which would hide a leak.
-inline void ExpectWorkEnds(testing::Cluster& cluster) {
+inline void ExpectWorkEnds(testing::Cluster& cluster, bool voters = false) {
   if (::testing::Test::HasFailure()) return;
-  cluster.RunUntil([&] { return DescribeWorkLeft(cluster).empty(); }, std::chrono::minutes(5));
-  EXPECT_EQ(DescribeWorkLeft(cluster), "") << "at the end of the test";
+  cluster.RunUntil([&] { return DescribeWorkLeft(cluster, voters).empty(); },
+                   std::chrono::minutes(5));
+  EXPECT_EQ(DescribeWorkLeft(cluster, voters), "") << "at the end of the test";
 }
 
 // The same, unless a caller still waits. Such a call must not continue, because its handler may

@@ -20,7 +20,12 @@ namespace {
 
 namespace json = boost::json;
 
-bool Hidden(const std::string& key) { return key.starts_with('_'); }
+bool Hidden(const std::string& key) { return key.starts_with('_') || key == kDurable; }
+
+std::string LifetimeOf(const Entry& entry) {
+  if (entry.away()) return "away";
+  return IsDurable(entry.attributes) ? "durable" : "live";
+}
 
 std::string TimeOfDay(uint64_t ns) {
   return absl::FormatTime("%H:%M:%E3S", absl::FromUnixNanos(static_cast<int64_t>(ns)),
@@ -36,6 +41,7 @@ std::string EntryLine(const Entry& entry, size_t width, bool attributes) {
   absl::StrAppend(&line, "  ", holding,
                   std::string(std::string_view("exclusive").size() - holding.size(), ' '),
                   "  epoch ", entry.epoch, "  ", internal::Quoted(entry.member));
+  if (LifetimeOf(entry) != "live") absl::StrAppend(&line, "  ", LifetimeOf(entry));
   if (!attributes) return line;
   for (const auto& [key, value] : entry.attributes) {
     if (Hidden(key)) continue;
@@ -62,6 +68,7 @@ json::array EntriesToJson(const std::vector<Entry>& entries) {
                                {"epoch", entry.epoch},
                                {"member", entry.member},
                                {"incarnation", entry.incarnation},
+                               {"lifetime", LifetimeOf(entry)},
                                {"attributes", std::move(attributes)}});
   }
   return out;

@@ -15,13 +15,13 @@
 
 namespace grid::admin {
 
-// "shop/cart/7  exclusive  epoch 12  http://a:1", and where they are asked for "  version=1.1" and
+// "shop/cart/7  exclusive  epoch 12  http://a:1", then "  durable" or "  away" unless it is live, and where they are asked for "  version=1.1" and
 // so on; the name takes at least `width` places.
 std::string EntryLine(const Entry& entry, size_t width, bool attributes);
 // The longest name.
 size_t NameWidth(const std::vector<Entry>& entries);
 
-// [{"name", "holding", "epoch", "member", "incarnation", "attributes": {...}}]; a value that is not
+// [{"name", "holding", "epoch", "member", "incarnation", "lifetime", "attributes": {...}}]; a value that is not
 // UTF-8 is shown with C's escapes.
 boost::json::array EntriesToJson(const std::vector<Entry>& entries);
 

@@ -203,14 +203,13 @@ absl::Status RefuseIsolation(const StartArguments& start) {
 
 // Also returns whether its actors are isolated. The receiver gets on_release once the kind was destroyed,
 // and its last actor in this process has ended.
-std::pair<KindHandle, int64_t> NewKind(ReplyTo address, const NodeHandle& node,
-                                       const std::string& path, bool on_call,
-                                       std::optional<int> count, std::optional<Period> idle,
-                                       bool revive, std::optional<int> mailbox,
-                                       const std::optional<std::string>& placement,
-                                       std::optional<Period> start_timeout,
-                                       std::optional<Period> stop_timeout) {
+std::pair<KindHandle, int64_t> NewKind(
+    ReplyTo address, const NodeHandle& node, const std::string& path, bool on_call,
+    std::optional<int> count, std::optional<Period> idle, bool revive, std::optional<int> mailbox,
+    const std::optional<std::string>& placement, std::optional<Period> start_timeout,
+    std::optional<Period> stop_timeout, std::optional<bool> durable) {
   Kind kind{.path = Checked(Path::Parse(path)), .revive = revive};
+  if (durable.has_value()) kind.options.attributes[kDurable] = *durable ? "true" : "false";
   const std::shared_ptr<const Receiver> receiver(new Receiver{std::move(address), node},
                                                  [](const Receiver* unused) {
                                                    unused->address(std::string_view("on_release"));
@@ -338,7 +337,7 @@ void AwaitCancellation(ReplyTo reply, const JobHandle& job) {
     Export<ServeHandler>("serve", "to", "node", "id", "name", "max_concurrent", "streams",
                          "request", "input", "response"),
     Export<NewKind>("new_kind", "to", "node", "path", "activation", "activation", "idle", "revive",
-                    "mailbox", "placement", "start_timeout", "stop_timeout"),
+                    "mailbox", "placement", "start_timeout", "stop_timeout", "durable"),
     Export<HostKinds>("host", "node", "kinds", "version", "running"),
     Export<Isolate>("isolate", "kind", "sys.executable", "script"),
     Export<internal::PrepareIsolatedProcess>("prepare_isolated"),

@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <stdexcept>
 #include <string>
@@ -30,7 +31,6 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr MessageType<int> kNumber{"conservation.number"}, kWake{"conservation.wake"};
-constexpr int kMembers = 3, kClient = kMembers;
 // The default deadline, less the drift of the clocks and the time to notice a return.
 constexpr seconds kSurelyExpected{50};
 
@@ -63,6 +63,7 @@ struct Sender {
   std::string topic;
   int node;
   bool groups = false, filtered = false;
+  bool fresh = false;  // each message has a new Publisher
   size_t window = PublisherOptions().max_under_way;
   std::optional<Publisher> publisher = {};
 };
@@ -88,25 +89,33 @@ class Program {
     for (Sender& sender : senders_) sender.publisher.reset();
     over_ = true;
   }
-  explicit Program(uint64_t seed)
-      : random_(~seed), orderly_(random_.OneIn(4)), has_packer_(seed % 5 != 1) {
+  explicit Program(uint64_t seed) : Program(seed, 2 + static_cast<int>(seed % 4), seed / 4 % 8) {}
+  // Each bit of `fresh` says that one of the senders has no lasting publisher.
+  Program(uint64_t seed, int members, uint64_t fresh)
+      : members_(members),
+        client_(members),
+        random_(~seed),
+        orderly_(random_.OneIn(4)),
+        has_packer_(seed % 5 != 1) {
     DrawSubscribers();
-    const auto any_node = [&] { return random_.OneIn(2) ? kClient : Member(); };
+    const auto any_node = [&] { return random_.OneIn(2) ? client_ : Member(); };
     senders_ = {{.topic = "news", .node = any_node()},
                 {.topic = "news", .node = any_node(), .filtered = true},
                 {.topic = "jobs", .node = any_node(), .groups = true}};
     if (random_.OneIn(2)) senders_.back().window = 64;
-    simulation_.emplace(testing::SimulationOptions{.nodes = kMembers + 1,
-                                                   .seed = seed,
-                                                   .kinds = [this] { return Kinds(); },
-                                                   .members = {0, 1, 2},
-                                                   .clients = {kClient},
-                                                   .supervise = true});
+    for (size_t i = 0; i < senders_.size(); ++i) senders_[i].fresh = (fresh >> i & 1) != 0;
+    simulation_.emplace(testing::SimulationOptions{
+        .nodes = members_ + 1,
+        .seed = seed,
+        .kinds = [this] { return Kinds(); },
+        .members = std::views::iota(0, members_) | std::ranges::to<std::vector>(),
+        .clients = {client_},
+        .supervise = true});
   }
 
   std::vector<std::string> Go() {
     simulation_->RunFor(seconds(8));
-    simulation_->Start(kClient);
+    simulation_->Start(client_);
     simulation_->RunFor(seconds(2));
     for (Subscriber& subscriber : subscribers_) {
       if (subscriber.form == Form::kFunction) Start(subscriber);
@@ -146,7 +155,7 @@ class Program {
     asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
       absl::Status status = co_await Sleep(of_.load);
       if (status.ok() && !of_.filter.empty()) status = co_await context.Subscribe(of_.filter);
-      for (int node = 0; status.ok() && node < kMembers; ++node) {
+      for (int node = 0; status.ok() && node < program_.members_; ++node) {
         if (program_.simulation_->cluster().name(node) == context.system().self()) node_ = node;
       }
       if (node_.has_value()) program_.Count(of_, *node_, 1);
@@ -159,7 +168,7 @@ class Program {
     std::optional<int> node_;
   };
 
-  int Member() { return static_cast<int>(random_.Below(kMembers)); }
+  int Member() { return static_cast<int>(random_.Below(members_)); }
   TimePoint Now() { return simulation_->cluster().Now(); }
   bool Lives(const Message& message) const {
     const int node = message.sender->node;
@@ -269,7 +278,7 @@ class Program {
 
   void Publish(Sender& sender) {
     if (!simulation_->runs(sender.node) || stopping_ == sender.node) return;
-    if (!sender.publisher.has_value()) {
+    if (!sender.publisher.has_value() || sender.fresh) {
       Selector selector = Selector::Under(*Path::Parse(sender.topic));
       if (sender.filtered) selector.Where("tier", "gold");
       const Routing routing = sender.groups ? Routing::OnePerNextSegment() : Routing::All();
@@ -303,13 +312,17 @@ class Program {
   void Fault() {
     enum { kStop, kUnsubscribe, kCrash, kFreeze, kCut };
     const uint64_t kind = random_.Below(orderly_ ? kCrash : kCut + 1);
-    const int node = Member(), other = (node + 1 + Member()) % (kClient + 1);
+    const int node = Member(), other = (node + 1 + Member()) % (client_ + 1);
     const seconds outage(orderly_                             ? 1
                          : random_.OneIn(8) && kind <= kCrash ? 80
                                                               : 1 + random_.Below(24));
+    // In a cluster of two, a long outage of the only voter costs the other member its lease too.
+    const bool ends_all_leases =
+        members_ == 2 && node == 0 && outage > seconds(5) && kind != kUnsubscribe && kind != kCut;
     for (Subscriber& one : subscribers_) {
       // A function is no receiver without its lease, which a cut can cost either of its ends.
-      const bool affected = one.node == node || (kind == kCut && one.node == other);
+      const bool affected =
+          one.node == node || ends_all_leases || (kind == kCut && one.node == other);
       const bool leaves = kind == kUnsubscribe && one.handle.has_value();
       if (affected && (one.form == Form::kFunction || leaves))
         one.excused = std::min(one.excused, Now());
@@ -339,30 +352,21 @@ class Program {
 
   // --- The rules ---
 
-  // Whether `subscriber`, which has run a message of the same publisher at `known`, is a receiver.
-  static bool Receives(const Subscriber& subscriber, TimePoint known, const Message& message) {
-    return message.ended < subscriber.excused &&
-           std::ranges::none_of(subscriber.gaps, [&](const auto& gap) {
-             return gap.second > known &&
-                    std::min(gap.second, message.began) - gap.first >= kSurelyExpected;
-           });
-  }
-
-  // Whether `subscriber` is a receiver even for a publisher that has never reached it.
-  bool RunsThroughout(const Subscriber& subscriber, const Message& message) const {
+  // Whether `subscriber` is a receiver, whatever the publisher knows of it: it runs, or has not been
+  // absent for `absence`.
+  static bool Receives(const Subscriber& subscriber, const Message& message, Duration absence) {
     const TimePoint from = message.began - seconds(2);
     const bool selected = subscriber.topic == message.sender->topic &&
                           (!message.sender->filtered || subscriber.filter.empty());
-    return orderly_ && selected && !message.beside_stop && subscriber.started <= from &&
-           message.ended < subscriber.excused &&
-           std::ranges::none_of(
-               subscriber.gaps,
-               [&](const auto& gap) { return gap.first <= message.ended && from <= gap.second; });
+    const auto is_too_long = [&](const auto& gap) {
+      return gap.second > from && std::min(gap.second, message.ended) - gap.first >= absence;
+    };
+    return selected && subscriber.started <= from && message.ended < subscriber.excused &&
+           std::ranges::none_of(subscriber.gaps, is_too_long);
   }
 
   std::vector<std::string> Violations() const {
     std::map<std::string, std::string> first;  // by rule
-    std::map<std::pair<const Sender*, uint64_t>, std::map<const Subscriber*, TimePoint>> known;
     for (size_t number = 0; number < messages_.size(); ++number) {
       const Message& message = messages_[number];
       const auto check = [&](bool holds, const char* rule, const std::string& party = "") {
@@ -370,7 +374,8 @@ class Program {
         first.try_emplace(
             rule, absl::StrCat("[", rule, "] message ", number, " to ", party, " from node ",
                                message.sender->node, message.sender->filtered ? " with Where" : "",
-                               " at ", message.began.time_since_epoch() / milliseconds(1),
+                               message.sender->fresh ? " by a new publisher" : "", " at ",
+                               message.began.time_since_epoch() / milliseconds(1),
                                " ms: ", message.result.ToString()));
       };
       const bool ended = message.ended != TimePoint::max();
@@ -386,26 +391,22 @@ class Program {
       const bool ok = ended && message.result.ok();
       check(!ok || !message.sender->groups || !handled.empty(), "OK without a worker");
       for (const Subscriber& subscriber : subscribers_) {
-        const bool promised = ok || (ended && lacks_worker);
-        check(
-            !promised || !RunsThroughout(subscriber, message) || handled.contains(subscriber.party),
-            "running subscriber skipped", subscriber.party);
+        check(!ok || !Receives(subscriber, message, kSurelyExpected) ||
+                  handled.contains(subscriber.party),
+              "OK but not handled", subscriber.party);
+        const bool runs =
+            orderly_ && !message.beside_stop && Receives(subscriber, message, Duration(0));
+        check(!ended || !lacks_worker || !runs, "running worker skipped", subscriber.party);
       }
-      auto& subscribers = known[{message.sender, message.process}];
-      for (const auto& [subscriber, since] : subscribers) {
-        const bool promised = ok && Receives(*subscriber, since, message);
-        check(!promised || handled.contains(subscriber->party), "OK but not handled",
-              subscriber->party);
-      }
-      for (const Message::Run& run : message.runs) subscribers[run.by] = message.began;
     }
     std::vector<std::string> violations;
     violations.reserve(first.size());
     for (const auto& [rule, text] : first) violations.push_back(text);
-    if (known.empty()) violations.emplace_back("no message was published");
+    if (messages_.empty()) violations.emplace_back("no message was published");
     return violations;
   }
 
+  const int members_, client_;
   testing::Random random_;
   const bool orderly_;  // members only restart in good order, so no publication may fail
   const bool has_packer_;  // otherwise the jobs may be without any worker
@@ -419,14 +420,15 @@ class Program {
 };
 
 TEST(SimulationTest, PublicationsAreHandledOrReported) {
-  RunAllSeeds<Program>(kSanitized ? 4 : 24);
+  RunAllSeeds<Program>(kSanitized ? 4 : 32);
 }
 
 // These seeds reach rare orders of events: a lost lease of the publisher's own node, a stale list after
 // a failover, a group's former workers, and a client that misses the beginning of a member's stop.
 TEST(SimulationTest, PublicationsSurviveRareOrdersOfEvents) {
   for (const uint64_t seed : {128u, 415u, 429u, 574u})
-    EXPECT_EQ(Program(seed).Go(), std::vector<std::string>()) << "seed " << seed;
+    EXPECT_EQ(Program(seed, /*members=*/3, /*fresh=*/0).Go(), std::vector<std::string>())
+        << "seed " << seed;
 }
 
 }  // namespace

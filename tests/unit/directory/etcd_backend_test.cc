@@ -52,12 +52,12 @@ class EtcdBackendTest : public ::testing::Test {
     }
   }
 
-  // Answers the three steps, also behind others that wait for an answer.
+  // Answers the four steps, also behind others that wait for an answer.
   void OpenSession(uint64_t incarnation) {
     backend_->Renew({.member = "http://a:1", .incarnation = incarnation}, seconds(1),
                     [](const auto& grant) { EXPECT_TRUE(grant.ok()); });
-    for (const char* body :
-         {R"({"ID":"7"})", "{}", R"({"succeeded":true,"header":{"revision":"3"}})"}) {
+    for (const char* body : {R"({"ID":"7"})", "{}", R"({"ID":"17"})",
+                             R"({"succeeded":true,"header":{"revision":"3"}})"}) {
       auto answer = std::move(http_->waiting.back());
       http_->waiting.pop_back();
       answer({200, body});
@@ -121,10 +121,17 @@ class EtcdBackendTest : public ::testing::Test {
     return {200, absl::StrCat(R"({"kvs":[{"create_revision":)", created, R"(,"mod_revision":)",
                               changed, "}]}")};
   }
+  // Responds to the renewals of the session's lease, and then of that of its away keys.
+  void RenewBothLeases() {
+    for (const char* lease : {R"({"ID":"7"})", R"({"ID":"17"})"}) {
+      EXPECT_EQ(http_->asked.back().body, lease);
+      Answer({200, R"({"result":{"TTL":"6"}})"});
+    }
+  }
   // A renewal succeeds, and reads one key. A second one at once would need another connection.
   void RenewAndFind(const Said& key) {
     Renew(1);
-    Answer({200, R"({"result":{"TTL":"6"}})"});
+    RenewBothLeases();
     Answer(key);
     EXPECT_TRUE(status_.ok()) << status_;
   }
@@ -197,7 +204,7 @@ TEST_F(EtcdBackendTest, ARefusedWriteCountsUntilItsRetrySucceeds_AndADeniedKeyFo
   const auto refused = [&] { return !RefusedWrites::OfProcess().Error(clock_->Now()).ok(); };
   const auto renew_and_retry = [&](const Said& retry) {
     backend_->Renew({.member = "http://a:1", .incarnation = 1}, seconds(1), [](const auto&) {});
-    Answer({200, R"({"result":{"TTL":"6"}})"});
+    RenewBothLeases();
     if (http_->waiting.size() > 1) AnswerFirst(MemberKeyAt());
     Answer(retry);
     testing::RunFor(io_, *clock_, seconds(40));
@@ -345,7 +352,7 @@ TEST_F(EtcdBackendTest, ASessionContinuesIfItsSuccessorHasGone) {
   const Said renewed{200, R"({"result":{"TTL":"6"}})"};
   OpenSession(1);
   Renew(1);
-  Answer(renewed);
+  RenewBothLeases();
   Answer({200, RangeWith(R"({"incarnation":2})")});
   Renew(1);
   EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64("p/!successor/http://a:1")));
@@ -376,7 +383,7 @@ TEST_F(EtcdBackendTest, TheReadOfTheMemberKeyHasAWholeAttemptAfterASlowRenewal) 
   RenewAndFind({200, "{}"});  // no successor
   Renew(1);
   clock_->Advance(std::chrono::milliseconds(600));
-  Answer({200, R"({"result":{"TTL":"6"}})"});
+  RenewBothLeases();
   EXPECT_EQ(http_->asked.back().target, "/v3/kv/range");
   EXPECT_EQ(http_->asked.back().limit, seconds(1));
 }
@@ -420,6 +427,34 @@ TEST_F(EtcdBackendTest, DeregisteringWithoutAnEpochDeletesOnlyTheKeyOfThatReques
   const std::string deletion = R"("request_delete_range":{"key":")" + EtcdBase64("p/r/k/a!");
   EXPECT_THAT(http_->asked.back().body, HasSubstr(deletion));
   EXPECT_THAT(http_->asked.back().body, HasSubstr(R"("create_revision":"5")"));
+}
+
+TEST_F(EtcdBackendTest, FullEtcdKeepsTheAwayKeyOfAReleasedNameForAMinute) {
+  const std::string away_key = EtcdBase64("p/r/k/a\"1-1");
+  OpenSession(1);
+  backend_->Register(
+      {"http://a:1", 1, 1, *Name::Parse("r/k/a"), Holding::kExclusive, {{kDurable, "true"}}},
+      seconds(5), [](const auto&) {});
+  Answer({200, R"({"succeeded":true,"header":{"revision":"5"}})"});
+  backend_->Deregister({"http://a:1", 1, *Name::Parse("r/k/a"), 5, 1, Return::kExpected},
+                       seconds(5), [this](const absl::Status& status) { status_ = status; });
+  EXPECT_EQ(http_->asked.back().body, R"({"TTL":"63"})");
+  Answer({429, R"({"error":"etcdserver: mvcc: database space exceeded","code":8})"});
+  EXPECT_THAT(http_->asked.back().body, ::testing::Not(HasSubstr("request_put")));
+  EXPECT_THAT(http_->asked.back().body, ::testing::Not(HasSubstr(away_key)));
+  Answer({200, R"({"succeeded":true})"});
+  EXPECT_EQ(status_, absl::OkStatus());
+  const auto deletes_it_after = [&](int wait) {
+    clock_->Advance(seconds(wait));
+    Renew(1);
+    RenewBothLeases();
+    const bool deletes = http_->asked.back().body.contains(away_key);
+    while (!http_->waiting.empty()) AnswerFirst(MemberKeyAt());
+    return deletes;
+  };
+  EXPECT_FALSE(deletes_it_after(59));
+  EXPECT_TRUE(deletes_it_after(1));
+  EXPECT_FALSE(deletes_it_after(1));
 }
 
 TEST_F(EtcdBackendTest, UpdatingALostNameFails) {

@@ -20,6 +20,12 @@ class RegistryTest : public ::testing::Test {
     return registry.Renew({.member = member, .incarnation = incarnation, .holds = holds}, now_)
         .status();
   }
+  absl::Status RegisterDurable(Registry& registry, const std::string& member,
+                               std::string_view name) {
+    const RegisterCall call{
+        .member = member, .incarnation = 1, .name = N(name), .attributes = {{kDurable, "true"}}};
+    return registry.Register(call, now_).status();
+  }
   absl::StatusOr<Entry> Register(Registry& registry, const std::string& member, uint64_t request,
                                  std::string_view name, uint64_t claim = 0) {
     return registry.Register(
@@ -285,6 +291,99 @@ TEST_F(RegistryTest, LimitsAreNamedAndCounted) {
   EXPECT_EQ(stats.watches, 1u);
 }
 
+TEST_F(RegistryTest, AwayEntriesAreBoundedAndExpire) {
+  const Selector all = Selector::Under(Path::Root()).WithAway();
+  Registry registry({.limits = {.max_entries = 2}});
+  for (const std::string member : {"a", "b", "c"}) {
+    ASSERT_TRUE(Renew(registry, member, 1).ok());
+    ASSERT_TRUE(RegisterDurable(registry, member, "r/k/" + member).ok());
+    ASSERT_TRUE(Register(registry, member, 2, "sys/k/" + member).ok());
+    registry.End({.member = member, .incarnation = 1}, now_);
+    now_ += seconds(10);
+  }
+  EXPECT_EQ(registry.Resolve(all, now_).size(), 2u);
+  EXPECT_EQ(registry.Resolve(all, kStart + seconds(79)).at(0).name, N("r/k/c"));
+  EXPECT_TRUE(registry.Resolve(all, kStart + seconds(80)).empty());
+}
+
+TEST_F(RegistryTest, NameOfAnEarlierReleaseIsUntracked) {
+  Registry registry({});
+  ASSERT_TRUE(Renew(registry, "a", 1).ok());
+  const RegisterCall call{.member = "a", .incarnation = 1, .name = N("r/k/a"), .tracked = false};
+  EXPECT_EQ(registry.Register(call, now_).value().presence, Entry::Presence::kUntracked);
+}
+
+TEST_F(RegistryTest, NewTableWaitsForACopy_WhichRestoresNoReleasedName) {
+  const Selector all = Selector::Under(Path::Root()).WithAway();
+  Registry registry({.last_epoch = 100, .grace_end = now_ + seconds(10), .expected = {"b"}});
+  registry.Inherit({{.name = N("r/k/own"), .epoch = 2, .member = "a"}}, /*complete=*/true);
+  LeaseCall call{.member = "b", .incarnation = 1, .holds = 1, .copy_at = 7};
+  EXPECT_EQ(registry.Renew(call, now_).value().wants_copy_above, 2u);
+  const Entry claimed = Register(registry, "b", 1, "r/k/claimed", 3).value();
+  const Entry unclaimed{.name = N("r/k/unclaimed"), .epoch = 4, .member = "b"};
+  for (const Entry& entry : {claimed, unclaimed})
+    ASSERT_TRUE(registry.Deregister({"b", 1, entry.name, entry.epoch}, now_).ok());
+  call.holds = 0;
+  call.copy_at = registry.Renew(call, now_).value().table;
+  EXPECT_FALSE(registry.IsComplete(now_));
+  const Entry lost{.name = N("r/k/lost"), .epoch = 5, .member = "a"};
+  ASSERT_TRUE(registry.AddCopy({claimed, unclaimed, lost}, now_).ok());
+  EXPECT_EQ(registry.Renew(call, now_).value().wants_copy_above, std::nullopt);
+  EXPECT_TRUE(registry.IsComplete(now_));
+  ASSERT_TRUE(registry.AddCopy({{.name = N("r/k/late"), .epoch = 6, .member = "a"}}, now_).ok());
+  const std::vector<Entry> listed = registry.Resolve(all, now_);
+  ASSERT_EQ(listed.size(), 2u);
+  EXPECT_EQ(listed[0].name, lost.name);
+  EXPECT_EQ(listed[1].name, N("r/k/own"));
+}
+
+TEST_F(RegistryTest, TwoStandbysKeepACopy_AndAnotherFollowsOneThatEnds) {
+  Registry registry({});
+  const auto is_standby = [&](const char* member) {
+    return registry.Renew({.member = member, .incarnation = 1, .standby = true}, now_)
+        .value()
+        .standby;
+  };
+  EXPECT_TRUE(is_standby("a") && is_standby("b") && is_standby("a"));
+  EXPECT_FALSE(is_standby("c"));
+  registry.End({.member = "a", .incarnation = 1}, now_);
+  EXPECT_TRUE(is_standby("c"));
+}
+
+TEST_F(RegistryTest, LifetimeIsTrueOrFalse_AndCountsForNoLimit) {
+  Attributes attributes{{kDurable, "true"}};
+  for (size_t i = 0; i < kMaxAttributes; ++i) attributes[std::to_string(i)] = "";
+  EXPECT_EQ(CheckAttributes(attributes), absl::OkStatus());
+  EXPECT_TRUE(absl::IsInvalidArgument(CheckAttributes({{kDurable, "yes"}})));
+}
+
+TEST_F(RegistryTest, InheritedEntriesAreAwayUnlessTheirHoldersClaimOrReleaseThem) {
+  Registry registry({.last_epoch = 100, .grace_end = now_ + seconds(10)});
+  std::vector<Entry> inherited;
+  for (const char* name : {"r/k/claimed", "r/k/early", "r/k/late", "r/k/lost"})
+    inherited.push_back({.name = N(name), .epoch = inherited.size() + 1, .member = "a"});
+  registry.Inherit(inherited, /*complete=*/true);
+  const auto release = [&](const char* member, const Entry& entry) {
+    EXPECT_TRUE(registry.Deregister({member, 1, entry.name, entry.epoch}, now_).ok());
+  };
+  ASSERT_TRUE(Renew(registry, "a", 1, 1).ok());
+  ASSERT_TRUE(Register(registry, "a", 1, "r/k/claimed", 1).ok());
+  ASSERT_TRUE(Renew(registry, "a", 1, 1).ok());
+  release("a", inherited[1]);
+  release("b", inherited[3]);
+  now_ += seconds(10);
+  EXPECT_TRUE(registry.IsComplete(now_));
+  release("a", inherited[2]);
+  release("b", inherited[3]);
+  const std::vector<Entry> listed =
+      registry.Resolve(Selector::Under(Path::Root()).WithAway(), now_);
+  ASSERT_EQ(listed.size(), 2u);
+  EXPECT_EQ(listed[0].presence, Entry::Presence::kHeld);
+  inherited[3].presence = Entry::Presence::kAway;
+  inherited[3].attributes = {{kDurable, "true"}};
+  EXPECT_EQ(listed[1], inherited[3]);
+}
+
 TEST_F(RegistryTest, WatchesAreTold_AndCoalesce) {
   Registry registry({.limits = {.max_watch_events = 2}});
   ASSERT_TRUE(Renew(registry, "a", 1).ok());
@@ -292,13 +391,13 @@ TEST_F(RegistryTest, WatchesAreTold_AndCoalesce) {
   auto watch = registry.StartWatch(
       Selector::Under(*Path::Parse("r")), [&] { ++ready; }, now_);
   ASSERT_TRUE(watch.ok());
-  EXPECT_EQ((*watch)->Take().kind, WatchEvent::Kind::kSnapshot);
+  EXPECT_EQ((*watch)->Take(now_).kind, WatchEvent::Kind::kSnapshot);
   for (int i = 0; i < 4; ++i) {
     ASSERT_TRUE(
         Register(registry, "a", static_cast<uint64_t>(i) + 1, "r/k/" + std::to_string(i)).ok());
   }
   EXPECT_EQ(ready, 4);
-  const WatchEvent event = (*watch)->Take();
+  const WatchEvent event = (*watch)->Take(now_);
   EXPECT_EQ(event.kind, WatchEvent::Kind::kResynchronised);
   EXPECT_EQ(event.entries.size(), 4u);
   EXPECT_FALSE((*watch)->ready());

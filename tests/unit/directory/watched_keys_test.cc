@@ -19,7 +19,7 @@ constexpr char kKey[] = "grid/r/k/a!";
 class WatchedKeysTest : public ::testing::Test, public SubscriptionSink {
  protected:
   void OnAll(std::vector<Entry>) override {}
-  void OnPut(Entry) override {}
+  void OnPut(Entry entry) override { put_.push_back(entry.presence); }
   void OnEnd(absl::Status) override {}
   void OnRemove(const Name&, uint64_t epoch) override { removed_.push_back(epoch); }
 
@@ -36,6 +36,7 @@ class WatchedKeysTest : public ::testing::Test, public SubscriptionSink {
   const etcd::EtcdRange range_{"grid/r", "grid/s"};
   WatchedKeys keys_{range_, *this};
   std::vector<uint64_t> removed_;
+  std::vector<Entry::Presence> put_;
 };
 
 TEST_F(WatchedKeysTest, DeletionThatOvertakesALookupIsReported) {
@@ -44,6 +45,23 @@ TEST_F(WatchedKeysTest, DeletionThatOvertakesALookupIsReported) {
   EXPECT_THAT(removed_, ElementsAre());
   Find(*lookup, 5);
   EXPECT_THAT(removed_, ElementsAre(105));
+}
+
+TEST_F(WatchedKeysTest, NameIsAwayBetweenTheDeletionsOfItsTwoKeys) {
+  constexpr char kAwayKey[] = "grid/r/k/a\"1-1";
+  WatchedKeys feed(range_, *this, /*with_away=*/true);
+  const auto lookup = std::make_shared<WatchedKeys::Lookup>(WatchedKeys::Lookup{range_});
+  feed.OnLookupBegun(lookup);
+  feed.OnDeleted(kKey, 6);
+  for (const auto& [key, presence] :
+       {std::pair(+kAwayKey, Entry::Presence::kAway), std::pair(+kKey, Entry::Presence::kHeld)}) {
+    feed.OnFound(*lookup, {{"key", EtcdBase64(key)}, {"create_revision", "5"}},
+                 {.name = *Name::Parse("r/k/a"), .epoch = 5, .presence = presence});
+  }
+  EXPECT_THAT(put_, ElementsAre(Entry::Presence::kAway));
+  EXPECT_THAT(removed_, ElementsAre());
+  feed.OnDeleted(kAwayKey, 7);
+  EXPECT_THAT(removed_, ElementsAre(5));
 }
 
 TEST_F(WatchedKeysTest, LateDeletionSparesTheNextHolder) {

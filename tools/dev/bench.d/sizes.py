@@ -13,7 +13,7 @@ MAX_GROWTH = 3
 # The growth of a step with less CPU time than this at 10 N is noise.
 MIN_CPU_S = 0.02
 # A trial mostly waits, above all for the lost member's lease. Two waves of this size cover all things.
-PARALLEL = 13
+PARALLEL = 14
 LIFE = "create use idle lose remove"
 STEPS = re.compile(r"create(-at-once)?(,use(-at-once)?|,idle|,lose)*(,remove(-at-once)?(,churn)*)?")
 
@@ -46,7 +46,7 @@ class Step:
 
 # A node can't remove a kind.
 THINGS = [Trial(thing, thing, count, "create use idle lose" if thing == "kinds" else LIFE + " churn")
-          for thing, count in (("names", 1000), ("local", 500), ("called", 500), ("explicit", 500),
+          for thing, count in (("names", 1000), ("durable", 1000), ("local", 500), ("called", 500), ("explicit", 500),
                                ("supervised", 500), ("kinds", 50), ("topics", 90), ("subscribers", 500),
                                ("watches", 90), ("subroutes", 1000), ("peers", 50))]
 THINGS += [Trial(thing, thing, 3000, "create use remove") for thing in ("routed", "workers")]

@@ -3,6 +3,7 @@
 #include <boost/json/object.hpp>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "grid/admin/report/listings.h"
 #include "grid/admin/settings/command_line.h"
@@ -17,6 +18,7 @@ struct NamesFlags {
   ClientFlags client;
   std::string path;
   bool attributes = false;
+  bool away = false;
   bool json = false;
 };
 
@@ -32,7 +34,8 @@ int RunNames(const NamesFlags& flags) {
   if (!selector.ok()) return Fail(selector.status());
   auto client = ClusterClient::Connect(flags.client, ClientUse::kNames);
   if (!client.ok()) return Fail(client.status());
-  const absl::StatusOr<Resolution> found = (*client)->Lookup(*selector);
+  const absl::StatusOr<Resolution> found =
+      (*client)->Lookup(std::move(*selector).WithAway(flags.away));
   if (!found.ok()) return Fail(found.status());
   const bool printed =
       flags.json ? PrintJson(boost::json::object{{"names", admin::EntriesToJson(found->entries)},
@@ -57,9 +60,12 @@ void AddNames(CLI::App& app, Command* chosen) {
   command->add_option("PATH", flags->path, "only this name, and those below it: realm/kind/...");
   command->add_flag("--attributes", flags->attributes,
                     "show attributes, except those whose key begins with _");
+  command->add_flag("--away", flags->away,
+                    "also list the names without a holder that publishers expect back");
   AddJsonFlag(*command, &flags->json,
               "print a JSON object: names, each with name, holding, epoch, member, "
-              "incarnation (text, as jq changes the digits of such numbers), attributes; and "
+              "incarnation (text, as jq changes the digits of such numbers), lifetime (live, "
+              "durable or away), attributes; and "
               "complete, false while the directory restarts");
   command->callback([=] { *chosen = [flags] { return RunNames(*flags); }; });
 }

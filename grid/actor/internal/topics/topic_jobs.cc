@@ -25,7 +25,7 @@ Subscribers PublisherCore::BusyWorkers() const {
 
 SubscriberPtr PublisherCore::NextWorker(const SubscriberPtr& chosen, const Subscribers& busy) {
   if (chosen->by_name != nullptr || !audience_.InGroup(*chosen->target)) return chosen;
-  const size_t segments = GroupSegments();
+  const size_t segments = audience_.GroupSegments();
   const std::string_view group = GroupOf(chosen->target->target.name, segments);
   SubscriberPtr absent;
   for (const SubscriberPtr& one : busy) {

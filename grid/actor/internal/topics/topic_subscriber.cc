@@ -52,7 +52,7 @@ Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy) co
 
 Standing TopicSubscriber::StandingAt(TimePoint now, const CallPolicy& policy,
                                      const Departure& departure) const {
-  if (departure.deliberate) return Standing::kLeft;
+  if (departure.left()) return Standing::kLeft;
   if (target->drained || presence.unsubscribed() || departure.Excuses(*target))
     return Standing::kExcused;
   if (!presence.ended() && !presence.disrupted() && !presence.stalled() && by_name == nullptr)

@@ -12,13 +12,17 @@ constexpr size_t kBatchesInFlight = 4;
 // A batch ends with the registration that reaches this size.
 constexpr size_t kBatchBytes = 32 << 10;
 
-size_t SizeOfClaim(const RegisterCall& call) {
-  size_t size = call.name.text().size();
-  for (const auto& [key, value] : call.attributes) size += key.size() + value.size();
+}  // namespace
+
+size_t BatchedSize(const Name& name, const Attributes& attributes) {
+  size_t size = name.text().size();
+  for (const auto& [key, value] : attributes) size += key.size() + value.size();
   return size;
 }
 
-}  // namespace
+bool IsBatchFull(size_t count, size_t bytes) {
+  return count >= kClaimsPerBatch || bytes >= kBatchBytes;
+}
 
 void Reregistration::Start(Holds holds) {
   waiting_ = std::move(holds);
@@ -30,11 +34,10 @@ void Reregistration::Send() {
     Holds batch;
     std::vector<RegisterCall> calls;
     size_t bytes = 0;
-    for (; !waiting_.empty() && calls.size() < kClaimsPerBatch && bytes < kBatchBytes;
-         waiting_.pop_front()) {
+    for (; !waiting_.empty() && !IsBatchFull(calls.size(), bytes); waiting_.pop_front()) {
       std::optional<RegisterCall> call = waiting_.front()->BeginClaim();
       if (!call.has_value()) continue;
-      bytes += SizeOfClaim(*call);
+      bytes += BatchedSize(call->name, call->attributes);
       calls.push_back(*std::move(call));
       batch.push_back(std::move(waiting_.front()));
     }

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "grid/directory/entry.h"
 
 namespace grid::internal {
 
@@ -19,6 +20,10 @@ class DirectoryCore;
 class HeldRegistration;
 
 inline constexpr size_t kClaimsPerBatch = 256;
+
+// The size with which a registration counts for its batch.
+size_t BatchedSize(const Name& name, const Attributes& attributes);
+bool IsBatchFull(size_t count, size_t bytes);
 
 class Reregistration {
  public:

@@ -201,6 +201,9 @@ void FollowingBackend::Reregister(std::vector<RegisterCall> calls, Duration limi
                                   Done<std::vector<absl::Status>> done) {
   current_->Reregister(std::move(calls), limit, Follow(std::move(done)));
 }
+void FollowingBackend::SendCopy(std::vector<Entry> entries, Duration limit, StatusDone done) {
+  current_->SendCopy(std::move(entries), limit, Follow(std::move(done)));
+}
 void FollowingBackend::Confirm(const std::vector<Name>& names, Duration limit,
                                Done<std::vector<std::string>> done) {
   current_->Confirm(names, limit, Follow(std::move(done)));

@@ -45,6 +45,7 @@ class FollowingBackend : public DirectoryBackend {
   void Register(RegisterCall call, Duration limit, Done<Entry> done) override;
   void Reregister(std::vector<RegisterCall> calls, Duration limit,
                   Done<std::vector<absl::Status>> done) override;
+  void SendCopy(std::vector<Entry> entries, Duration limit, StatusDone done) override;
   void Update(UpdateCall call, Duration limit, StatusDone done) override;
   void Deregister(DeregisterCall call, Duration limit, StatusDone done) override;
   void End(LeaseCall call, Duration limit, StatusDone done) override;

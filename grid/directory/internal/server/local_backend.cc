@@ -114,6 +114,9 @@ class LocalBackend final : public DirectoryBackend {
       return statuses;
     });
   }
+  void SendCopy(std::vector<Entry> entries, Duration /*limit*/, StatusDone done) override {
+    Ask(std::move(done), &Registry::AddCopy, entries);
+  }
   void Update(UpdateCall call, Duration /*limit*/, StatusDone done) override {
     Ask(std::move(done), &Registry::Update, call);
   }

@@ -180,7 +180,9 @@ class FilteredPublisherTest : public MissingSubscribersTest {
                               [](const absl::Status& status) { EXPECT_TRUE(status.ok()); });
     RunFor(milliseconds(100));
   }
+  // The name is expected back.
   void Release() {
+    held_.at("former").SetReturn(internal::Return::kExpected);
     held_.erase("former");
     RunFor(milliseconds(100));
   }
@@ -302,6 +304,7 @@ TEST_F(MissingSubscribersTest, DepartedSubscriberIsForgottenWhenItsMemberDeniesA
     if (sent.target.member != "former") return Number(1);
     return Failure(Delivery::kRejected, absl::StatusCode::kPermissionDenied);
   };
+  held_.at("former").SetReturn(internal::Return::kExpected);
   held_.erase("former");
   RunFor(seconds(1));
   for (const int64_t body : {1, 2, 3}) {
