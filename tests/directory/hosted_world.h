@@ -2,6 +2,7 @@
 #ifndef GRID_TESTS_DIRECTORY_HOSTED_WORLD_H_
 #define GRID_TESTS_DIRECTORY_HOSTED_WORLD_H_
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <utility>
@@ -47,6 +48,12 @@ class HostedWorld final : public World {
   milliseconds Lease() override { return options_.lease; }
   void ExpectNothingLeft() override {
     cluster_.network().HealAll();
+    // Wait for the watches first, because the stream of one would pass for that of a copy.
+    const auto serves_watch = [](const HostedDirectory& hosted) {
+      return hosted.server != nullptr && hosted.server->Stats().watches > 0;
+    };
+    cluster_.RunUntil([&] { return std::ranges::none_of(hosted_, serves_watch); },
+                      std::chrono::minutes(5));
     ExpectWorkEnds(cluster_, /*voters=*/OutlivesServer());
     for (int node = 0; node < cluster_.size(); ++node) {
       SCOPED_TRACE(cluster_.name(node));

@@ -36,10 +36,11 @@ class AwayOnEtcdTest : public ::testing::TestWithParam<bool> {
       handled_ = number;
     };
     const ActorOptions options{.on_exception = OnException::kStop, .only_on_call = !GetParam()};
-    subscriber_ = host_.actors()
-                      .Start(N("shop/audit/1"), Hears(kNote, handle), options, asio::use_future)
-                      .get()
-                      .value();
+    ASSERT_EQ(host_.actors()
+                  .Start(N("shop/audit/1"), Hears(kNote, handle), options, asio::use_future)
+                  .get()
+                  .status(),
+              absl::OkStatus());
     ASSERT_TRUE(WaitUntil([&] {
       return host_.manager().Connection(sender_.name()).state() == ConnectionState::kConnected;
     }));
@@ -77,7 +78,6 @@ class AwayOnEtcdTest : public ::testing::TestWithParam<bool> {
   const EtcdProcess etcd_;
   std::atomic<int> handled_{0};
   Node host_{Member()}, sender_{Member()};
-  ActorHandle subscriber_;
   std::optional<Publisher> lasting_;
 };
 

@@ -48,9 +48,11 @@ TEST_F(TopicsTest, TopicSubscriber_NobodyIsNeeded_ForTheOthersToHear) {
   const absl::StatusOr<PublishReport> report = Publish(publisher, "b");
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_EQ(report->reached.size(), 2u);
-  EXPECT_EQ(report->failed.size(), 0u);
+  EXPECT_EQ(report->failed.size(), 1u) << "it is away, although the policy's deadline is short";
   EXPECT_EQ(heard[1]->texts, (std::vector<std::string>{"a", "b"}));
   EXPECT_EQ(heard[2]->check.stats().missed, 0u);
+  cluster().RunFor(seconds(60));
+  EXPECT_EQ(Publish(publisher, "c")->status(), absl::OkStatus());
 }
 
 TEST_F(TopicsTest, TopicSubscriber_AMailboxSubscribes_AndALostLeaseComesBack) {

@@ -255,7 +255,7 @@ class MovingSubscriberTest : public PublisherTest {
     publisher_ = ToTopic("attempts=3", options_);
     post_->script = AnswerOne();
     PublishOne();
-    held_.reset();
+    ReleaseForMove();
     post_->script = [this](const FakeCarrier::Sent& sent) -> std::optional<LetterOutcome> {
       if (sent.target.member != holder_) return std::nullopt;
       received_.push_back(sent.publication->sequence);
@@ -276,8 +276,12 @@ class MovingSubscriberTest : public PublisherTest {
     publisher_->Send(kNote, 1, [this](const absl::Status& sent) { failed_ += !sent.ok(); });
     RunFor(milliseconds(10));
   }
-  void MoveTo(const std::string& member) {
+  void ReleaseForMove() {
+    if (held_.has_value()) held_->SetReturn(internal::Return::kExpected);
     held_.reset();
+  }
+  void MoveTo(const std::string& member) {
+    ReleaseForMove();
     RunFor(milliseconds(10));
     held_ = Register(holder_ = member, "r/k/0");
   }
@@ -356,7 +360,7 @@ TEST_F(MovingSubscriberTest, OvertakenMessageDoesNotDisturbTheNextMove) {
   MoveTo("m1");
   PublishOne();
   RunFor(seconds(4));
-  held_.reset();
+  ReleaseForMove();
   holder_.clear();
   PublishOne();
   MoveTo("m2");

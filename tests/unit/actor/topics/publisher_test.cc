@@ -144,6 +144,7 @@ TEST_F(PublisherTest, ASubscriberThatRunsWithoutItsRegistrationMissesNothing) {
   post_->script = AnswerOne();
   const Publisher publisher = ToTopic();
   ASSERT_TRUE(Publish(publisher).ok());
+  held[0].SetReturn(internal::Return::kExpected);
   held.clear();
   for (int i = 0; i < 2; ++i) {
     RunFor(seconds(100));
@@ -163,6 +164,7 @@ TEST_F(PublisherTest, PublicationsInFlightWaitForTheOnlySubscriberToMove) {
   PublishedProbe report("Publish");
   publisher.Publish(kNote, 1, report.Handler());
   RunFor(seconds(1));
+  held[0].SetReturn(internal::Return::kExpected);
   held.clear();
   RunFor(seconds(1));
   EXPECT_FALSE(report.done());
