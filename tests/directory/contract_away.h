@@ -126,6 +126,19 @@ TEST_P(DirectoryContract, DurableNameOfAnEndedSessionIsAwayUntilItsNextHolder) {
   EXPECT_TRUE(world().RunUntil([&] { return watch.Has({}); }, seconds(20)));
 }
 
+TEST_P(DirectoryContract, ReleaseForGoodThatOutlastsItsSessionLeavesNoAwayEntry) {
+  Make();
+  const WatchMirror watch(At(2).Watch(Under("r").WithAway()));
+  Held held = Register(0, "r/k/a", Holding::kExclusive, {{kDurable, "true"}});
+  Entry away = held.value().entry();
+  away.presence = Entry::Presence::kAway;
+  world().Cut(0);
+  held->Release([](const absl::Status&) {});
+  ASSERT_TRUE(world().RunUntil([&] { return watch.Has({away}); }, lease() * 3));
+  world().Heal(0);
+  EXPECT_TRUE(world().RunUntil([&] { return watch.Has({}); }, seconds(40)));
+}
+
 }  // namespace grid
 
 #endif  // GRID_TESTS_DIRECTORY_CONTRACT_AWAY_H_

@@ -183,6 +183,21 @@ TEST_F(AwaySubscribersTest, KindDeclaresItsOnCallActorsDurable) {
   for (const Entry& entry : away) EXPECT_EQ(entry.name.realm(), "hall");
 }
 
+TEST_F(AwaySubscribersTest, StopMovesDurableOnCallActorsThatHaveHadNoPublication) {
+  for (int i = 0; i < 20; ++i)
+    simulation_.actors(kClient)
+        .To(absl::StrCat("hall/session/", i))
+        .Send(kNote, 0, [](const auto&) {});
+  simulation_.RunFor(seconds(2));
+  Stop(Follower());
+  handled_ = 0;
+  simulation_.actors(kClient).Topic("hall").Send(
+      kNote, 0, [this](const absl::Status& sent) { result_ = sent; });
+  simulation_.RunFor(seconds(2));
+  EXPECT_TRUE(IsOk());
+  EXPECT_EQ(handled_, 20);
+}
+
 TEST_F(AwaySubscribersTest, NewLeaderThatWasCutOffLearnsOfASubscriberFromAnotherVoter) {
   // Cut each follower in turn, because any of them may be elected.
   for (int offset = 1; offset < members_; ++offset) {
@@ -231,6 +246,18 @@ TEST_F(ClusterOfTwoTest, SubscribersOfBothMembersOutlastARollingRestart) {
       simulation_.RunFor(seconds(1));
     }
   }
+}
+
+TEST_F(ClusterOfTwoTest, SubscriberThatLeavesDuringALongOutageOfTheVoterIsNotExpected) {
+  const ActorHandle leaves = Start(1, "room/user/1");
+  Start(1, "hall/user/2");
+  Stop(0);
+  leaves.Stop(StopMode::kAfterQueue, [](const absl::Status&) {});
+  simulation_.RunFor(seconds(25));
+  simulation_.Start(0);
+  simulation_.RunFor(seconds(20));
+  Publish();
+  EXPECT_TRUE(IsOk());
 }
 
 TEST_F(ClusterOfTwoTest, CopyOfManyBatchesArrivesWhole) {
