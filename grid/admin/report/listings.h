@@ -15,8 +15,8 @@
 
 namespace grid::admin {
 
-// "shop/cart/7  exclusive  epoch 12  http://a:1", then "  durable" or "  away" unless it is live, and where they are asked for "  version=1.1" and
-// so on; the name takes at least `width` places.
+// Returns "shop/cart/7  exclusive  epoch 12  http://a:1". "  durable" or "  away" follows unless the name
+// is live, and with `attributes` also "  version=1.1" and so on. The name takes at least `width` places.
 std::string EntryLine(const Entry& entry, size_t width, bool attributes);
 // The longest name.
 size_t NameWidth(const std::vector<Entry>& entries);
