@@ -22,6 +22,7 @@
 #include <boost/asio/async_result.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <chrono>
+#include <concepts>
 #include <cstddef>
 #include <memory>
 #include <optional>
@@ -66,6 +67,7 @@ struct GroupRoute {
   std::shared_ptr<const std::string> subroute = {};           // null: none
   std::shared_ptr<const std::vector<std::string>> view = {};  // null: all peers of the set
   std::shared_ptr<const ClusterMajority> majority = {};       // null: that of the peers
+  size_t absent = 0;  // of a view: further hosts that count for its majority
 };
 
 // Is called with each peer's result of a quorum; may be null.
@@ -102,6 +104,13 @@ struct QuorumOptions {
   // For uploads: a write waits while this many bytes and one more message wait for a target. 0: the
   // largest size of the handler's StreamWindow. With less, a healthy target with a smaller window may look like a straggler.
   size_t max_backlog_bytes = 0;
+};
+
+// The result of PeerGroup::Owners. Pass it to View as it is, because a plain vector loses `absent`.
+struct KeyOwners : std::vector<std::string> {
+  using std::vector<std::string>::operator=;
+
+  size_t absent = 0;  // the further owners that the key would have if all members were up
 };
 
 // Sends each request or stream to one peer of a group.
@@ -251,10 +260,17 @@ class PeerGroup {
   // is cheap enough to make for each call. A host counts as unavailable while it is not in the group.
   // kInvalidArgument: as for Of, or this is a view that lacks one of the hosts.
   absl::StatusOr<PeerGroup> View(const std::vector<std::string>& hosts) const;
+  // The view of a key's owners. Its majority also counts the absent ones.
+  template <std::same_as<KeyOwners> Hosts>
+  absl::StatusOr<PeerGroup> View(const Hosts& owners) const {
+    absl::StatusOr<PeerGroup> view = View(static_cast<const std::vector<std::string>&>(owners));
+    if (view.ok()) view->to_.absent = owners.absent;
+    return view;
+  }
   // The first `n` of Peers() for `key`, or all if there are fewer, in the order that Routing::Hash
   // prefers. Load and health play no part. All nodes and releases agree on the result if they have the
-  // same canonical names, in any order. It can be passed to View.
-  std::vector<std::string> Owners(std::string_view key, size_t n) const;
+  // same canonical names, in any order. A cluster of unknown size is taken to have `n` members.
+  KeyOwners Owners(std::string_view key, size_t n) const;
 
   // `routing` must choose one target: RoundRobin, LeastOutstanding, Hash, Random or LocalFirst.
   // Otherwise calls fail with kInvalidArgument. Without a peer they fail with kUnavailable, not

@@ -23,6 +23,8 @@
 
 #include <boost/asio/use_awaitable.hpp>
 #include <chrono>
+#include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <span>
@@ -46,6 +48,7 @@ void StartUploadFinish(const UploadHandle& upload, RawQuorumCompletion completio
 absl::Status WriteUpload(const UploadHandle& upload, UploadMessages messages,
                          UploadTimeout timeout);
 RawQuorum FinishUpload(const UploadHandle& upload, UploadTimeout timeout);
+void ReclaimFromUpload(const UploadHandle& upload, size_t messages);
 void CancelUpload(const UploadHandle& upload);
 
 }  // namespace internal
@@ -108,6 +111,12 @@ class QuorumStream {
   Responses FinishBlocking(internal::UploadTimeout timeout = {}) {
     return PeerGroup::Decoded<Response>(internal::FinishUpload(upload_, timeout), decoder_);
   }
+
+  // Call this before you wait for the `release` of the attachments of the first `messages` writes, also
+  // after Finish. A target that still uses one of them 2 s after a quorum has released all is dropped as
+  // a straggler. It does not wait. An upload without a write for one to two Timeouts::request does this
+  // by itself.
+  void Reclaim(size_t messages = SIZE_MAX) { internal::ReclaimFromUpload(upload_, messages); }
 
   // Cancels all targets that have not ended, also after Finish.
   void Cancel() { internal::CancelUpload(upload_); }

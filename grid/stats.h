@@ -83,6 +83,9 @@ struct PeerGroupStats {
   uint64_t hedges_prevented = 0;  // by the budget
   uint64_t skipped = 0;           // times that calls, or streams, began to avoid a peer
   uint64_t dropped = 0;           // targets that uploads have dropped because they were too slow
+  // Targets that have failed beside a successful quorum, including the dropped ones. As for the warning
+  // of PeerGroup::Quorum, cancelled ones do not count.
+  uint64_t missed = 0;
 };
 
 struct IoThreadStats {

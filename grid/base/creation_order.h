@@ -12,10 +12,12 @@ namespace grid::internal {
 class CreationNumber {
  public:
   uint64_t creation_number() const { return creation_; }
+  // Orders an event in the same way.
+  static uint64_t Next() { return next_creation_++; }
 
  private:
   static inline std::atomic<uint64_t> next_creation_{0};
-  const uint64_t creation_ = next_creation_++;
+  const uint64_t creation_ = Next();
 };
 
 // Both objects must still exist.

@@ -70,6 +70,12 @@ bool Reassembly::Grow(Part& part, size_t size, bool is_attachment, Overdraft ove
     }
     capacity = part.ahead != 0 ? leap : std::min(part.announced, 2 * size);
   }
+  capacity = std::min({capacity, limits_.max_payload_bytes, pool_.budget()});
+  // Count only the growth, because the old block is freed at once. Leave out a sixteenth, so that a
+  // payload of the budget's size arrives beside the small buffers of an idle node.
+  const size_t old = part.pooled.capacity(), needed = BufferPool::CapacityFor(capacity);
+  if (old != 0 && pool_.InUse() + needed - needed / 16 <= pool_.budget() + old)
+    overdraft = Overdraft::kAllowed;
   // O_DIRECT has no use for less than a page, and the alignment would take most of the block.
   const bool aligned = is_attachment && part.announced >= BufferPool::kAlignment;
   Buffer larger =
@@ -100,10 +106,15 @@ Reassembly::Added Reassembly::Add(Partial* partial, const Message& fragment, uin
       (of_attachment && size > part.announced)) {
     return Added::kMisfit;
   }
-  if (partial->received() + bytes.size() > limits_.max_payload_bytes) return Added::kPayloadLimit;
+  if (partial->received() + bytes.size() > limits_.max_payload_bytes ||
+      part.announced > limits_.max_payload_bytes) {
+    return Added::kPayloadLimit;
+  }
   if (bytes_ + bytes.size() > limits_.max_reassembly_bytes) return Added::kTotalLimit;
-  if (size > part.memory.size() && !Grow(part, size, of_attachment, overdraft))
-    return Added::kBufferedLimit;
+  if (size > part.memory.size()) {
+    if (std::max(size, part.announced) > pool_.budget()) return Added::kAboveBudget;
+    if (!Grow(part, size, of_attachment, overdraft)) return Added::kBufferedLimit;
+  }
   uint8_t* const place = part.memory.data() + part.filled;
   if (place != bytes.data()) std::memcpy(place, bytes.data(), bytes.size());
   part.filled = size;

@@ -66,6 +66,7 @@ class Reassembly {
     kPayloadLimit,   // max_payload_bytes
     kTotalLimit,     // max_reassembly_bytes, max_reassemblies
     kBufferedLimit,  // the pool's budget
+    kAboveBudget,    // even an empty pool would refuse it
   };
 
   // `pool` must outlive it.

@@ -115,6 +115,8 @@ bool Session::Accepted(Reassembly::Added added, const Message& fragment, Op op) 
       return refuse(Drop::kBadFragment, "a fragment is out of order");
     case Reassembly::Added::kPayloadLimit:
       return refuse(Drop::kPayloadTooBig, "the payload exceeds max_payload_bytes");
+    case Reassembly::Added::kAboveBudget:
+      return refuse(Drop::kPayloadTooBig, "the payload exceeds max_buffered_bytes");
     case Reassembly::Added::kTotalLimit:
       return refuse(Drop::kReassemblyLimit,
                     "incomplete payloads have reached the limit max_reassembly_bytes");

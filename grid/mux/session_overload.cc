@@ -34,7 +34,8 @@ Overdraft Session::OverdraftFor(Op op, size_t bytes) const {
 // With an overdraft, the peer has the share that it would have without other peers.
 bool Session::WithinShare(Overdraft overdraft, size_t bytes, size_t own) const {
   const size_t held = held_.total() + reassembly_.bytes() + output_.bytes() - own;
-  if (held == 0) return true;
+  // Let a payload of half the budget finish, because its own block may be all that the pool lacks.
+  if (held == 0 || own >= pool_.budget() / 2) return true;
   const size_t needed = bytes + held / kShareOfFree;
   return (overdraft == Overdraft::kAllowed && held + needed <= pool_.budget()) ||
          needed <= pool_.Available();

@@ -87,7 +87,13 @@ internal::QuorumPeers ChooseQuorumPeers(const internal::GroupRoute& group,
   if (!requests.has_targets) {
     if (count == 0 && group.majority != nullptr)
       return group.majority->Choose(*group.set, path, waits);
-    return {group.set->All(path, group.view.get()), count, false};
+    internal::QuorumPeers all(group.set->All(path, group.view.get()), count, false);
+    if (count == 0 && group.absent != 0) {
+      all.size.rule.needed = (all.peers.size() + group.absent) / 2 + 1;
+      all.size.note = absl::StrCat("; the key lacks ", group.absent,
+                                   " of its owners, because too few members are up");
+    }
+    return all;
   }
   std::vector<ChosenPeer> peers;
   for (const internal::RawPeerRequest& target : requests.targets) {
@@ -248,10 +254,9 @@ void PeerGroup::StartWaitConnected(size_t peers, std::chrono::milliseconds timeo
 PeerGroup PeerGroup::Subroute(std::string_view path) const {
   std::string whole = to_.subroute != nullptr ? *to_.subroute + "/" : "";
   whole += path;
-  return PeerGroup({.set = to_.set,
-                    .subroute = std::make_shared<const std::string>(std::move(whole)),
-                    .view = to_.view,
-                    .majority = to_.majority});
+  PeerGroup below = *this;
+  below.to_.subroute = std::make_shared<const std::string>(std::move(whole));
+  return below;
 }
 
 absl::StatusOr<PeerGroup> PeerGroup::View(const std::vector<std::string>& hosts) const {
@@ -265,11 +270,17 @@ absl::StatusOr<PeerGroup> PeerGroup::View(const std::vector<std::string>& hosts)
                     .view = std::make_shared<const internal::GroupView>(*std::move(names))});
 }
 
-std::vector<std::string> PeerGroup::Owners(std::string_view key, size_t n) const {
-  std::vector<std::string> hosts = Peers(), owners;
+KeyOwners PeerGroup::Owners(std::string_view key, size_t n) const {
+  std::vector<std::string> hosts = Peers();
+  KeyOwners owners;
   for (const size_t index : RendezvousOrder(hosts, key)) {
     if (owners.size() < n) owners.push_back(std::move(hosts[index]));
   }
+  // In a forked child the mutex of the majority may stay locked.
+  if (owners.size() == n || to_.set->core()->Inherited()) return owners;
+  const size_t seats =
+      to_.majority != nullptr ? to_.majority->Seats().value_or(n) : hosts.size() + to_.absent;
+  owners.absent = std::clamp(seats, owners.size(), n) - owners.size();
   return owners;
 }
 

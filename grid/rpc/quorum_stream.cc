@@ -44,6 +44,10 @@ RawQuorum FinishUpload(const UploadHandle& upload, UploadTimeout timeout) {
   });
 }
 
+void ReclaimFromUpload(const UploadHandle& upload, size_t messages) {
+  if (upload != nullptr) upload->Reclaim(messages);
+}
+
 void CancelUpload(const UploadHandle& upload) {
   if (upload != nullptr) upload->Cancel(/*unless_finishing=*/false);
 }

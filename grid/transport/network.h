@@ -20,6 +20,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/cord.h"
 #include "grid/base/clock.h"
+#include "grid/base/creation_order.h"
 #include "grid/base/log.h"
 #include "grid/base/socket_options.h"
 #include "grid/base/watched_setting.h"
@@ -170,6 +171,8 @@ struct AcceptedTransport {
   asio::io_context* io = nullptr;  // the I/O thread that it belongs to
   Admission admission;             // keep until the handshake has ended
   TimePoint handshake_deadline;    // for all of it, Connect included
+  // Create this struct before the upgrade's response is sent. The dials of one peer then have their order.
+  uint64_t order = internal::CreationNumber::Next();
 };
 
 // Why a listener has refused a connection, for the counters.

@@ -157,10 +157,10 @@ asio::awaitable<void> ServerHandshake::Run() {
     co_return;
   }
   if (over_) co_return;
+  AcceptedTransport accepted;  // takes its order before the dialer can see the response
   if (!co_await Upgrade(*request)) co_return;
   timer_.Clear();
   over_ = true;
-  AcceptedTransport accepted;
   accepted.transport =
       std::make_unique<WebSocketTransport>(std::move(channel_), WebSocketRole::kServer, io_,
                                            config_->clock, config_->limits, config_->sockets);

@@ -27,7 +27,7 @@ namespace asio = boost::asio;
 constexpr size_t kReadAhead = size_t{64} << 10;
 constexpr size_t kWriteBehind = size_t{64} << 10;
 
-enum class SpareUse { kReceiving, kSending };
+enum class SpareUse { kReceiving, kSending, kJoining };
 
 // Swaps `bytes` with the memory that this thread has used last. Most connections have no encrypted
 // bytes that wait, and so need no memory of their own. Does nothing once the thread has destroyed its
@@ -49,20 +49,26 @@ long Control(BIO*, int command, long, void*) { return command == BIO_CTRL_FLUSH 
 // on in full records, and the rest of its size is taken from its front, to join the small ones.
 class RecordCutter {
  public:
-  explicit RecordCutter(FrameWriter::Buffers buffers) : buffers_(buffers) {}
+  // Uses the heap, because a thread_local array would be a part of every thread's stack.
+  explicit RecordCutter(FrameWriter::Buffers buffers) : buffers_(buffers) {
+    SwapWithSpare<SpareUse::kJoining>(joined_);
+    joined_.resize(kRecord);
+  }
+  RecordCutter(const RecordCutter&) = delete;
+  RecordCutter& operator=(const RecordCutter&) = delete;
+  ~RecordCutter() { SwapWithSpare<SpareUse::kJoining>(joined_); }
 
-  // Empty at the end. Valid until the next call on this thread.
+  // Empty at the end. Valid until the next call.
   BytesView Next() {
-    static thread_local std::array<uint8_t, kRecord> joined;
     size_t size = 0;
     while (!current_.empty() || Advance()) {
       const size_t rest = current_.size() % kRecord;
       if (size == 0 && rest == 0) return Take(kRecord);
       if (rest == 0 || size + rest > kRecord) break;
-      std::memcpy(joined.data() + size, Take(rest).data(), rest);
+      std::memcpy(joined_.data() + size, Take(rest).data(), rest);
       size += rest;
     }
-    return {joined.data(), size};
+    return {reinterpret_cast<const uint8_t*>(joined_.data()), size};
   }
 
  private:
@@ -80,6 +86,7 @@ class RecordCutter {
 
   FrameWriter::Buffers buffers_;
   BytesView current_;
+  std::vector<char> joined_;
 };
 
 }  // namespace

@@ -1,5 +1,6 @@
 """Calls to one, all or a quorum of several servers, and uploads."""
 import asyncio
+import collections
 import contextlib
 import hashlib
 import os
@@ -8,6 +9,7 @@ import random
 import signal
 import socket
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -179,6 +181,58 @@ def test_the_group_of_a_node_follows_the_members():
             until(lambda: own.gather(NAME, "any") == dict(zip(names, names)))
             assert asyncio.run(both()) == [dict(zip(names, names))] * 20
         until(lambda: own.servers == [first.name])
+
+
+class Replica:
+    """A member whose writes never end while it is slow."""
+
+    def __init__(self, name, names, copies):
+        self.node, self.slow = grid.Node(local=name, members=names, start_timeout=LIMIT), False
+        self.node.handle(DIGESTS)(lambda _: {})
+
+        @self.node.handle(PUT)
+        async def put(block):
+            await asyncio.sleep(3600 * self.slow)
+            copies[block.value].add(name)
+            return 0
+
+        @self.node.handle(SAVE)
+        async def save(key, blocks):
+            await put(grid.Shared(key, [block async for block in blocks]))
+            yield 0
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_a_success_has_the_promised_copies_and_each_missed_one_is_counted(seed):
+    draw, names, copies = random.Random(seed), [free_address() for _ in range(5)], collections.defaultdict(set)
+    up = {name: Replica(name, names, copies) for name in names[:4 + seed]}  # the last one may never start
+
+    def upload(to, key):
+        with to.upload(SAVE, key, timeout=2) as stream:
+            stream.write(grid.Shared("", b"1"))
+
+    def check(key, write, count):
+        to = group if count is None else group.owners(key, count)
+        promised, before, targets = min(count or 5, 5) // 2 + 1, group.missed, to.servers
+        try:
+            write(to, key)
+        except grid.Error:
+            assert sum(not up[name].slow for name in targets) < promised
+        else:
+            assert len(copies[key]) >= promised
+            until(lambda: len(copies[key]) + group.missed - before == len(targets))
+
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(5) as pool:
+        list(pool.map(lambda replica: stack.enter_context(replica.node), up.values()))
+        group = up[names[0]].node.group()
+        while up:
+            until(lambda: group.gather(DIGESTS) == dict.fromkeys(up, {}))
+            for replica in up.values():
+                replica.slow = draw.random() < 0.15
+            for write in upload, lambda to, key: to.quorum(PUT, grid.Shared(key, b"1"), timeout=2):
+                for count in None, draw.choice([3, 4, 7]):
+                    check(str(draw.random()), write, count)
+            up.popitem()[1].node.close()
 
 
 def test_an_upload_ends_like_a_stream(group, shards):

@@ -212,6 +212,18 @@ def test_a_frozen_server_gets_no_bytes_that_were_given_back(stores, send):
     assert {one for files in held.values() for one in files.values()} <= {digest(b"x" * LARGE)}
 
 
+@pytest.mark.parametrize("around_each_write", [False, True])
+def test_an_upload_reports_the_server_that_keeps_its_array(stores, caplog, around_each_write):
+    servers, group = stores
+    name, server = servers.popitem()
+    with frozen(server), group.upload(SAVE, "b") as upload:
+        piece = grid.Shared("a", bytearray(LARGE))
+        with piece if around_each_write else contextlib.nullcontext():
+            upload.write(piece)
+    until(lambda: any(name in line and "straggler" in line for line in caplog.messages))
+    assert group.missed == 1
+
+
 def test_ctrl_c_cancels_a_stream_that_still_needs_the_buffer(stores):
     name, server = stores[0].popitem()
     client, array = grid.Client(name), bytearray(LARGE)

@@ -120,3 +120,19 @@ def test_only_publications_of_hooks_are_marked_as_such(member: grid.Node, monkey
     with member:
         member.actor("a/user/1").call("say")
     assert marked == {"start": True, "task": False, "handler": False, "stop": True}
+
+
+def test_an_actor_registers_its_subscriptions_together(etcd: str) -> None:
+    """Each confirmation takes at least 100 ms on etcd, so subscriptions in turn would show one count after another."""
+    class Ticker(grid.Actor):
+        def on_start(self) -> None:
+            for number in range(50):
+                self.subscribe(f"prices/of/{number}")
+
+    node, counts = grid.Node(local=free_address(), directory=etcd, etcd_prefix="together/"), set()
+    node.host("market/ticker", Ticker)
+    with node, ThreadPoolExecutor() as pool:
+        started = pool.submit(node.start_actor, "market/ticker/1")
+        until(lambda: counts.add(len(node.names("prices/of"))) or 50 in counts)
+        started.result()
+    assert len(counts) < 25

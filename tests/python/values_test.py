@@ -192,6 +192,35 @@ def test_a_request_that_would_take_far_more_memory_than_its_size_is_refused(memb
         grid.Client(member.name).call(grid.Handler[grid.Raw, int](1), struct.pack(">BI", 0xdd, rows) + row * rows)
 
 
+class Padded(NamedTuple("Padded", [(f"field{number}", int) for number in range(50)])):
+    _field_defaults = {f"field{number}": 0 for number in range(50)}
+
+
+@pytest.mark.parametrize("item, row", [(set[int], [1, 2, 3, 4, 5]), (frozenset[int], []), (Padded, []),
+                                       (dict[int, set[int]], {1: []}), (set[int] | list[str], [1])])
+def test_declared_classes_count_for_the_limit_on_memory(monkeypatch: pytest.MonkeyPatch, item: Any, row: Any) -> None:
+    payload, form, scan = msgpack.packb([row] * 20_000), Form(list[item], limited=True), grid._native.scan
+    assert len(form.decode(payload)) == 20_000
+    monkeypatch.setattr(grid._native, "scan", lambda *arguments: (scan(*arguments)[0], 1 << 20))
+    with pytest.raises(grid.InvalidArgument, match="more memory"):
+        form.decode(payload)
+
+
+def test_the_default_limit_refuses_many_small_sets() -> None:
+    with pytest.raises(grid.InvalidArgument, match="more memory"):
+        Form(list[set[int]], limited=True).decode(msgpack.packb([[1, 2, 3, 4, 5]] * 600_000))
+
+
+def test_a_conversion_frees_the_decoded_items_at_once() -> None:
+    payload, peaks = msgpack.packb([[1, 2]] * 50_000), []
+    for form in ANY, Form(list[tuple[int, int]]):
+        tracemalloc.start()
+        form.decode(payload)
+        peaks.append(tracemalloc.get_traced_memory()[1])
+        tracemalloc.stop()
+    assert peaks[1] < 1.1 * peaks[0]
+
+
 def test_large_values_of_ordinary_density_arrive(member: grid.Node) -> None:
     member.handle(grid.Handler[list[Any], int](1))(len)
     with member, grid.Client(member.name) as client:

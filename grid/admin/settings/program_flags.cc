@@ -240,6 +240,11 @@ void NoteLikelySlips(const std::string& flag, const std::optional<std::string>& 
   }
 }
 
+std::string NameOfLevel(LogLevel level) {
+  const std::map<std::string, LogLevel> levels = LogLevels();
+  return std::ranges::find(levels, level, [](const auto& named) { return named.second; })->first;
+}
+
 // `of_library`: the options that the program has not added.
 void NoteWhatWasGiven(const CLI::App& app, const std::set<const CLI::Option*>& of_library,
                       const ProgramOptions& program, ParsedFlags* flags) {
@@ -250,8 +255,8 @@ void NoteWhatWasGiven(const CLI::App& app, const std::set<const CLI::Option*>& o
     const std::string name = option->get_name();
     const bool given = option->count() > 0, own = !of_library.contains(option);
     if (given) flags->given.emplace(name, option->results());
-    const std::string value =
-        given ? absl::StrJoin(option->results(), ", ") : option->get_default_str();
+    std::string value = given ? absl::StrJoin(option->results(), ", ") : option->get_default_str();
+    if (given && name == "--log-level") value = NameOfLevel(flags->log_level);
     const bool is_typed = std::ranges::contains(typed, option);
     const std::string source = !given ? "default" : is_typed ? "command line" : flags->config;
     if (option->get_configurable() && (given || !value.empty())) {

@@ -151,13 +151,13 @@ void ReleaseReturnedBuffers() {
   }
 }
 
-Attachment Loan::Track(Attachment bytes, Cancel cancel) {
+Attachment Loan::Track(Attachment bytes, User user) {
   std::unique_lock lock(mutex_);
   if (closed_) {
     lock.unlock();
     Check(absl::FailedPreconditionError("the `with` of this grid.Shared has ended"));
   }
-  const auto use = uses_.insert(uses_.end(), std::move(cancel));
+  const auto use = uses_.insert(uses_.end(), std::move(user));
   const BytesView view = bytes.view();
   return WithQuietRelease(
       view, [this, self = shared_from_this(), use, bytes = std::move(bytes)]() mutable {
@@ -175,17 +175,18 @@ void Loan::Close() {
   closed_ = true;
 }
 
-bool Loan::Recall() {
+bool Loan::Notify(std::function<void()> User::* action) {
   std::unique_lock lock(mutex_);
-  const std::list<Cancel> uses = uses_;
-  lock.unlock();  // a cancellation may end its use at once
-  for (const Cancel& cancel : uses) {
-    if (cancel != nullptr) cancel();
+  const std::list<User> uses = uses_;
+  lock.unlock();  // an action may end its use at once
+  for (const User& user : uses) {
+    if (user.*action != nullptr) (user.*action)();
   }
   return !uses.empty();
 }
 
 void Loan::Await(ReplyTo reply) {
+  Notify(&User::reclaim);
   const std::lock_guard lock(mutex_);
   uses_.empty() ? reply(absl::OkStatus()) : waiting_.push_back(std::move(reply));
 }
@@ -207,17 +208,16 @@ Attachment Lent::Export(bool writable) const {
   return WithQuietRelease(bytes, [kept = exported.release()] { returned_buffers->Add(kept); });
 }
 
-Attachment Body::Attached(Loan::Cancel cancel) const {
+Attachment Body::Attached(Loan::User user) const {
   if (copy != nullptr) return *copy;
   if (!lent.has_value()) return {};
   Attachment bytes = lent->Export(/*writable=*/false);
-  return bytes.empty() ? Attachment() : lent->loan->Track(std::move(bytes), std::move(cancel));
+  return bytes.empty() ? Attachment() : lent->loan->Track(std::move(bytes), std::move(user));
 }
 
-Buffer Body::Whole(Loan::Cancel cancel) const {
+Buffer Body::Whole(Loan::User user) const {
   Buffer whole = Buffer::CopyOf(payload.view());
-  if (Attachment bytes = Attached(std::move(cancel)); !bytes.empty())
-    whole.Attach(std::move(bytes));
+  if (Attachment bytes = Attached(std::move(user)); !bytes.empty()) whole.Attach(std::move(bytes));
   return whole;
 }
 

@@ -23,22 +23,29 @@ void ReleaseReturnedBuffers();
 // Any thread.
 class Loan : public std::enable_shared_from_this<Loan> {
  public:
-  using Cancel = std::function<void()>;
+  // What a loan can do to an operation that uses its memory. Each may be null.
+  struct User {
+    std::function<void()> cancel = nullptr;
+    std::function<void()> reclaim = nullptr;  // says that the program waits for the memory
+  };
 
-  // Returns the same bytes, which count as in use until the last copy is dropped. `cancel` ends the
-  // operation that uses them; it may be null. Needs the GIL, and raises after Close.
-  Attachment Track(Attachment bytes, Cancel cancel);
+  // Returns the same bytes, which count as in use until the last copy is dropped. Needs the GIL, and
+  // raises after Close.
+  Attachment Track(Attachment bytes, User user);
   void Close();
   // Cancels the operations. Returns whether there are any.
-  bool Recall();
+  bool Recall() { return Notify(&User::cancel); }
   // Replies, or returns, once the memory is no longer in use.
   void Await(ReplyTo reply);
   void Wait();
 
  private:
+  // Runs this function of each user. Returns whether there are any.
+  bool Notify(std::function<void()> User::* action);
+
   std::mutex mutex_;
   std::condition_variable unused_;
-  std::list<Cancel> uses_;
+  std::list<User> uses_;
   std::vector<ReplyTo> waiting_;
   bool closed_ = false;
 };
@@ -56,9 +63,9 @@ struct Lent {
 // A payload, or a pair of it and its attachment. That is the handle of a copy, or a Lent.
 struct Body {
   bool has_attachment() const { return copy != nullptr || lent.has_value(); }
-  // `cancel` ends the operation that the result is for.
-  Attachment Attached(Loan::Cancel cancel) const;
-  Buffer Whole(Loan::Cancel cancel) const;
+  // `user` is the operation that the result is for.
+  Attachment Attached(Loan::User user) const;
+  Buffer Whole(Loan::User user) const;
 
   Borrowed payload;
   std::shared_ptr<Attachment> copy;

@@ -51,8 +51,8 @@ struct CallControl {
   }
   // They refer to this object.
   RequestOptions Options() const { return {.deadline = deadline, .parent = *this}; }
-  Loan::Cancel Canceller() const {
-    return [call = cancellation] { call->Cancel(absl::CancelledError("cancelled")); };
+  Loan::User Canceller() const {
+    return {[call = cancellation] { call->Cancel(absl::CancelledError("cancelled")); }};
   }
 
   Deadline deadline = Deadline::max();

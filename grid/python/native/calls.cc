@@ -97,7 +97,7 @@ void WriteMessage(ReplyTo reply, const StreamHandle& to, const Body& value) {
   const auto cancel = [weak = std::weak_ptr(to)] {
     if (const StreamHandle stream = weak.lock()) stream->Cancel();
   };
-  to->Write(value.Whole(cancel), std::move(reply));
+  to->Write(value.Whole({cancel}), std::move(reply));
 }
 
 void AwaitMessages(ReplyTo reply, const StreamHandle& from) { from->Await(std::move(reply)); }

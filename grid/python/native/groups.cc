@@ -32,15 +32,23 @@ void NewGroup(ReplyTo reply, const NodeHandle& node) {
   }).detach();
 }
 
-GroupHandle NarrowGroup(const GroupHandle& all, const std::optional<Hosts>& view,
+GroupHandle NarrowGroup(const GroupHandle& all, std::optional<Hosts> view, int absent,
                         const std::string& subroute) {
-  const PeerGroup group = view.has_value() ? Checked(all->View(*view)) : *all;
+  const PeerGroup group =
+      view.has_value()
+          ? Checked(all->View(KeyOwners{*std::move(view), static_cast<size_t>(absent)}))
+          : *all;
   return std::make_shared<PeerGroup>(subroute.empty() ? group : group.Subroute(subroute));
 }
 
 Hosts ServersOf(const GroupHandle& group) { return group->Peers(); }
-Hosts OwnersOf(const GroupHandle& group, const std::string& key, int count) {
-  return group->Owners(key, static_cast<size_t>(count));
+// Also returns the number of absent owners.
+std::pair<Hosts, int64_t> OwnersOf(const GroupHandle& group, const std::string& key, int count) {
+  const KeyOwners owners = group->Owners(key, static_cast<size_t>(count));
+  return {owners, static_cast<int64_t>(owners.absent)};
+}
+int64_t MissedCopies(const GroupHandle& group) {
+  return static_cast<int64_t>(group->Stats().missed);
 }
 
 // The servers whose first dial has not ended.
@@ -69,8 +77,8 @@ DestinationHandle AnyServer(const GroupHandle& group, bool hedged,
   return DestinationOf(skips_errors ? any.SkippingErrors() : any);
 }
 
-AnyMessage MessageOf(const Body& body, Loan::Cancel cancel) {
-  return {{body.payload.view()}, body.Attached(std::move(cancel))};
+AnyMessage MessageOf(const Body& body, Loan::User user) {
+  return {{body.payload.view()}, body.Attached(std::move(user))};
 }
 
 void CollectResults(const std::shared_ptr<PeerResults<AnyMessage>>& pending, ByServer results,
@@ -122,7 +130,8 @@ using Upload =
 
 struct RunningUpload {
   Upload stream;
-  Loan::Cancel cancel;  // also reaches the servers that go on after the handle has gone
+  std::function<void()> cancel;  // also reaches the servers that go on after the handle has gone
+  size_t writes = 0;
 };
 using UploadHandle = std::shared_ptr<RunningUpload>;
 
@@ -136,15 +145,20 @@ UploadHandle OpenUpload(const GroupHandle& group, int id, const Borrowed& reques
   };
   return std::make_shared<RunningUpload>(
       has_result ? open.operator()<AnyMessage>() : open.operator()<NoPayload>(),
-      control.Canceller());
+      control.Canceller().cancel);
 }
 
 // `loan` covers all buffers that the upload has been lent.
 void WriteToUpload(ReplyTo reply, const UploadHandle& upload, const Body& value,
                    const LoanHandle& loan) {
-  AnyMessage message = MessageOf(value, upload->cancel);
+  const auto reclaim = [weak = std::weak_ptr(upload), messages = ++upload->writes] {
+    if (const UploadHandle running = weak.lock())
+      std::visit([messages](auto& stream) { stream.Reclaim(messages); }, running->stream);
+  };
+  const Loan::User user{upload->cancel, reclaim};
+  AnyMessage message = MessageOf(value, user);
   if (value.lent.has_value() && !message.attachment.empty())
-    message.attachment = loan->Track(std::move(message.attachment), upload->cancel);
+    message.attachment = loan->Track(std::move(message.attachment), user);
   std::visit([&](auto& stream) { stream.Write(message, std::move(reply)); }, upload->stream);
 }
 
@@ -162,9 +176,10 @@ void CancelUploadStream(const UploadHandle& upload) {
 
 [[maybe_unused]] const bool kGroupExports[] = {
     Export<NewGroup>("new_group", "reply", "node"),
-    Export<NarrowGroup>("narrow_group", "group", "servers", "subroute"),
+    Export<NarrowGroup>("narrow_group", "group", "servers", "absent", "subroute"),
     Export<ServersOf>("servers_of", "group"),
     Export<OwnersOf>("owners_of", "group", "key", "count"),
+    Export<MissedCopies>("missed_copies", "group"),
     Export<DialedServers>("dialed_servers", "node", "group"),
     Export<AwaitFirstDial>("await_first_dial", "reply", "node", "server", "until"),
     Export<AnyServer>("any_server", "group", "hedge", "hedge", "skip_errors"),

@@ -55,8 +55,8 @@ uint64_t PassScalar(internal::MsgpackReader& in, bool is_key) {
 }
 
 // Raises ValueError unless `payload` is one value that Python can decode, and with `limited` in reasonable
-// memory. Returns whether a map has a container as a key.
-bool ScanPayload(const Borrowed& payload, bool limited) {
+// memory. Returns whether a map has a container as a key, and the memory that is left for conversions.
+std::pair<int64_t, int64_t> ScanPayload(const Borrowed& payload, bool limited) {
   internal::MsgpackReader in(payload.view());
   const uint64_t limit = DecodeLimits().max_total + kMemoryPerPayloadByte * in.remaining();
   struct Level {
@@ -98,7 +98,7 @@ bool ScanPayload(const Borrowed& payload, bool limited) {
           absl::StrCat("it would take ", memory >> 20,
                        " MiB of memory, and the limit for its size is ", limit >> 20, " MiB"));
   }
-  return has_container_key;
+  return {has_container_key, limited ? static_cast<int64_t>(limit - memory) : INT64_MAX};
 }
 
 [[maybe_unused]] const bool kPayloadExports[] = {Export<ScanPayload>("scan", "payload", "limited")};

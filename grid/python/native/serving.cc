@@ -158,6 +158,8 @@ class PythonActor final : public Actor {
       const auto run = [this, n = timer](ActorContext& now) { return RunHook(now, "on_timer", n); };
       status.Update(context.Every(period, run).status());
     }
+    // Begin all subscriptions before awaiting the first, because each takes 100 ms on etcd.
+    for (const auto& topic : outcome.topics) context.Subscribe(topic, [](const absl::Status&) {});
     for (const auto& topic : outcome.topics) status.Update(co_await context.Subscribe(topic));
     if (outcome.stop) context.Stop();
     co_return status;
@@ -310,7 +312,7 @@ void Order(const std::optional<JobHandle>& running, int timer, std::optional<Per
 }
 
 void AnswerJob(const JobHandle& job, const Body& response) {
-  job->outcome.result = response.Whole(nullptr);
+  job->outcome.result = response.Whole({});
   job->Finish();
 }
 

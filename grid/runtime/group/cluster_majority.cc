@@ -16,7 +16,7 @@ void ClusterMajority::Assign(std::vector<Seat> seats, bool has_list) {
       std::stable_partition(seats.begin(), seats.end(), is_listed) - seats.begin());
   const size_t needed = seats.size() / 2 + 1, needed_listed = listed == 0 ? 0 : listed / 2 + 1;
   const Targets none{.rule = {needed, 0, needed - needed_listed}};
-  Census census{none, none, ""};
+  Census census{none, none, "", seats.size()};
   if (listed < seats.size() && listed > 0)
     census.note = absl::StrCat("; it needs ", needed_listed, " of the ", listed, " listed members");
   size_t absent = 0;
@@ -34,6 +34,11 @@ void ClusterMajority::Assign(std::vector<Seat> seats, bool has_list) {
   }
   std::lock_guard lock(mutex_);
   census_ = has_list ? std::make_shared<const Census>(std::move(census)) : nullptr;
+}
+
+std::optional<size_t> ClusterMajority::Seats() const {
+  std::lock_guard lock(mutex_);
+  return census_ != nullptr ? std::optional(census_->seats) : std::nullopt;
 }
 
 QuorumPeers ClusterMajority::Choose(PeerSet& set, const std::string* path, bool waits) const {

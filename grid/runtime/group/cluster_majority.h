@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -33,6 +34,8 @@ class ClusterMajority {
   void Assign(std::vector<Seat> seats, bool has_list);
   // Absent members are called only if the call `waits` for connections, and too few peers have one.
   QuorumPeers Choose(PeerSet& set, const std::string* path, bool waits) const;
+  // The number of members that count; nothing if that is unknown.
+  std::optional<size_t> Seats() const;
 
  private:
   struct Targets {
@@ -42,6 +45,7 @@ class ClusterMajority {
   struct Census {
     Targets present, with_awaited;
     std::string note;  // for errors
+    size_t seats;
   };
 
   mutable std::mutex mutex_;

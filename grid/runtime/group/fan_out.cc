@@ -87,8 +87,9 @@ void WarnOfMissedWrite(const Peer& peer, const std::string& target, HandlerId ha
   context.Log(LogLevel::kWarning,
               absl::StrCat(
                   target, " has failed a request that a quorum has accepted, and may lack data of ",
-                  entry.Describe(), ": ", outcome.message(), "; pass a callback to ", function,
-                  " to learn each peer's result"));
+                  entry.Describe(), ": ", outcome.message(),
+                  "; the group counts such copies as missed, and a callback of ", function,
+                  " in C++ gets each of them"));
 }
 
 // Completions without an executor of their own all run on the first loop, and so never concurrently.
@@ -205,13 +206,13 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
   ++ended_;
   if (is_quorum() && !reply.ok()) possible_.Remove(call.index);
   if (is_quorum() && reply.ok() && !succeeded_.Add(call.index)) return;
-  const bool warns = succeeded_.IsQuorum() && !cancel_rest_ && on_result_ == nullptr;
+  const bool needs_copies = succeeded_.IsQuorum() && !cancel_rest_;
   if (is_quorum() && !quorum_) {  // it has been decided
     lock.unlock();
     // Stopping the manager or removing the peer is a way to cancel its calls in flight.
-    if (warns && !reply.ok() &&
+    if (needs_copies && !reply.ok() &&
         (!call.to.peer->ended() || DeliveryOf(reply.status()) == Delivery::kNotSent)) {
-      WarnIfMissed(call, reply.status());
+      ReportIfMissed(call, reply.status());
     }
     return;
   }
@@ -223,8 +224,8 @@ void FanOut::OnReply(Call& call, absl::StatusOr<Buffer> reply) {
   if (is_quorum()) unused.swap(unread_);
   lock.unlock();
   for (const RawPeerResult& result : unused) {
-    if (warns && !result.response.ok())
-      WarnIfMissed(calls_[result.index], result.response.status());
+    if (needs_copies && !result.response.ok())
+      ReportIfMissed(calls_[result.index], result.response.status());
   }
   CompleteFromEvent(home(), *std::move(ready));
 }
@@ -237,9 +238,11 @@ void FanOut::Notify(const Call& call, const absl::StatusOr<Buffer>& reply) const
                  reply, *set_->core()->context().pool);
 }
 
-void FanOut::WarnIfMissed(const Call& call, const absl::Status& outcome) const {
+void FanOut::ReportIfMissed(const Call& call, const absl::Status& outcome) const {
   // kNotFound is an ordinary response to a read.
   if (absl::IsCancelled(outcome) || absl::IsNotFound(outcome)) return;
+  set_->Count(&PeerGroupStats::missed);
+  if (on_result_ != nullptr) return;
   WarnOfMissedWrite(*call.to.peer, QuorumTargetName(call.to.member().host, SubrouteOf(call)),
                     handler_, "Quorum", outcome);
 }

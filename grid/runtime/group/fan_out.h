@@ -117,7 +117,7 @@ class FanOut final : public std::enable_shared_from_this<FanOut> {
   void OnReply(Call& call, absl::StatusOr<Buffer> reply);
   // These two run code of the program, so the lock must not be held.
   void Notify(const Call& call, const absl::StatusOr<Buffer>& reply) const;
-  void WarnIfMissed(const Call& call, const absl::Status& outcome) const;
+  void ReportIfMissed(const Call& call, const absl::Status& outcome) const;
   // Returns the completion of a Next that has its result.
   std::optional<ReadyCompletion> Deliver() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the completion of a quorum that has been reached, or is out of reach.

@@ -446,9 +446,9 @@ void PeerSet::AddLatency(HandlerId handler, Duration took, bool hedged_early) {
   if (hedged_early) delay.OnEarlyHedge(took == HedgeDelay::kOvertaken);
 }
 
-void PeerSet::CountDropped() {
+void PeerSet::Count(uint64_t PeerGroupStats::* counter) {
   std::lock_guard lock(mutex_);
-  ++stats_.dropped;
+  ++(stats_.*counter);
 }
 
 PeerGroupStats PeerSet::Stats() const {

@@ -161,7 +161,7 @@ class PeerSet {
   // For HedgeDelay::Add. `hedged_early`: the call has sent an early hedge.
   void AddLatency(HandlerId handler, Duration took, bool hedged_early);
 
-  void CountDropped();
+  void Count(uint64_t PeerGroupStats::* counter);
   PeerGroupStats Stats() const;
 
  private:

@@ -30,6 +30,15 @@ bool WasRemovedFromManager(const Peer& peer) {
   return peer.ended() && !peer.is_self() && peer.core()->FindCaller(peer.host()).get() != &peer;
 }
 
+// One target's use of an attachment.
+struct LentAttachment final : AttachmentOwner {
+  explicit LentAttachment(Attachment of) : lent(std::move(of)) {}
+  size_t HandOver() const override { return lent.HandOver(); }
+  bool HasRelease() const override { return lent.HasRelease(); }
+
+  const Attachment lent;
+};
+
 }  // namespace
 
 QuorumUpload::QuorumUpload(std::shared_ptr<PeerSet> set, const Terms& terms,
@@ -121,6 +130,14 @@ void QuorumUpload::Finish(RawQuorumCompletion completion, const Blocking* blocki
   Leave(std::move(lock), /*in_event=*/false);
 }
 
+void QuorumUpload::Reclaim(size_t messages) {
+  if (set_->core()->Inherited()) return;
+  Lock lock(mutex_);
+  Enter();
+  rules_.Reclaim(messages);
+  Leave(std::move(lock), /*in_event=*/false);
+}
+
 void QuorumUpload::Cancel(bool unless_finishing) {
   if (set_->core()->Inherited()) return;
   Lock lock(mutex_);
@@ -183,12 +200,20 @@ bool QuorumUpload::MemoryIsShort() const {
   return context().upload_backlog_bytes > context().options.limits.max_buffered_bytes / 2;
 }
 
-void QuorumUpload::Enter() { rules_.Advance(context().clock->Now(), MemoryIsShort()); }
+// Polls the attachments, because their release may run under any lock of a connection.
+void QuorumUpload::Enter() {
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    auto& lent = targets_[i].lent;
+    while (!lent.empty() && lent.front().second.expired()) lent.PopFront();
+    rules_.SetOldestLent(i, lent.empty() ? SIZE_MAX : lent.front().first);
+  }
+  rules_.Advance(context().clock->Now(), MemoryIsShort());
+}
 
 void QuorumUpload::Leave(Lock lock, bool in_event) {
   // A completion may drop the handle.
   const std::shared_ptr<QuorumUpload> keep = shared_from_this();
-  if (rules_.IsHeld()) DropStragglers();
+  if (rules_.NeedsTicks()) DropStragglers();
   if (rules_.lost()) DropAll(TooFewTargetsError());
   const bool appends = writer_ && rules_.HasRoom();
   if (appends) Append();
@@ -199,9 +224,10 @@ void QuorumUpload::Leave(Lock lock, bool in_event) {
     if (writer_) EndWait(writer_.With(Error()), in_event);
     if (finisher_) EndWait(finisher_.With(Error()), in_event);
     if (timeout_.has_value()) context().alarms->Cancel(*timeout_);
+    if (silence_.has_value()) context().alarms->Cancel(*silence_);
   }
   CountBacklogs();
-  if (rules_.IsHeld() && !std::exchange(ticks_, true)) {
+  if (rules_.NeedsTicks() && !std::exchange(ticks_, true)) {
     context().alarms->After(UploadRules::kTick, IfAlive(this, &QuorumUpload::OnTick));
   }
   std::vector<absl::AnyInvocable<void()>> due = std::exchange(due_, {});
@@ -218,7 +244,7 @@ void QuorumUpload::DropStragglers() {
     const bool stalled = rules_.IsStalled(i) && MemoryIsShort();
     if (!rules_.IsStraggler(i) && !(stalled && known.CutsShort(route, this, now))) continue;
     if (rules_.waiting(i) >= UploadRules::kAllowance) known.Add(route, now);
-    set_->CountDropped();
+    set_->Count(&PeerGroupStats::dropped);
     Drop(i, absl::DeadlineExceededError(
                 "dropped as a straggler: it has held up the upload while a quorum was idle"));
   }
@@ -241,8 +267,27 @@ void QuorumUpload::Append() {
   };
   rules_.Append([&](size_t i) { return UploadedBytes(message(i)); });
   for (size_t i = 0; i < targets_.size(); ++i) {
-    if (rules_.IsLive(i)) targets_[i].backlog.PushBack(Share(message(i), *context().pool));
+    if (!rules_.IsLive(i)) continue;
+    Buffer shared = Share(message(i), *context().pool);
+    if (shared.has_attachment()) Lend(i, shared);
+    targets_[i].backlog.PushBack(std::move(shared));
   }
+}
+
+void QuorumUpload::Lend(size_t index, Buffer& message) {
+  const auto use = std::make_shared<const LentAttachment>(message.TakeAttachment());
+  const Attachment tracked = Attachment::OwnedBy(use->lent.view(), use);
+  message.Attach(use->lent.is_unchecked() ? tracked.Unchecked() : tracked);
+  auto& lent = targets_[index].lent;
+  lent.PushBack({rules_.appended() - 1, use});
+  rules_.SetOldestLent(index, lent.front().first);
+  if (use->HasRelease() && !silence_.has_value()) AwaitSilence();
+}
+
+void QuorumUpload::AwaitSilence() {
+  silence_ = context().alarms->At(
+      DeadlineAfter(context().clock->Now(), context().options.timeouts.request),
+      IfAlive(this, &QuorumUpload::OnSilence, rules_.appended()));
 }
 
 void QuorumUpload::TakeStep(size_t index) {
@@ -278,7 +323,7 @@ void QuorumUpload::OnReached(bool in_event) {
   QuorumTally counted(terms_.size.rule);
   for (RawPeerResult& result : std::exchange(results_, {})) {
     if (!result.response.ok()) {
-      WarnIfFailed(result);
+      ReportIfMissed(result);
     } else if (counted.Add(result.index)) {
       responses.push_back(std::move(result));
     }
@@ -313,10 +358,12 @@ void QuorumUpload::LetTrail(size_t index, TimePoint now) {
   });
 }
 
-void QuorumUpload::WarnIfFailed(const RawPeerResult& result) {
+void QuorumUpload::ReportIfMissed(const RawPeerResult& result) {
   const absl::Status& status = result.response.status();
   const bool cancelled_here = absl::IsCancelled(status) && !IsRemote(status);
-  if (on_result_ != nullptr || terms_.cancels_rest || cancelled_here) return;
+  if (terms_.cancels_rest || cancelled_here) return;
+  set_->Count(&PeerGroupStats::missed);
+  if (on_result_ != nullptr) return;
   due_.emplace_back([this, &target = targets_[result.index], status] {
     WarnOfMissedWrite(*target.peer, target.name, terms_.handler, "OpenQuorum", status);
   });
@@ -401,7 +448,7 @@ void QuorumUpload::OnEnded(size_t index, const absl::Status& end) {
   if (!rules_.reached()) {
     (cancelled ? cancelled_ : results_).push_back(std::move(result));
   } else if (!succeeded && !removed) {
-    WarnIfFailed(result);
+    ReportIfMissed(result);
   }
   rules_.OnEnded(index, succeeded);
   Leave(std::move(lock));
@@ -431,10 +478,19 @@ void QuorumUpload::OnTick() {
   Leave(std::move(lock));
 }
 
+// Reclaims for a program that has stopped writing, because it may wait for a release without saying so.
+void QuorumUpload::OnSilence(size_t appended) {
+  Lock lock(mutex_);
+  Enter();
+  silence_.reset();
+  appended == rules_.appended() ? rules_.Reclaim(appended) : AwaitSilence();
+  Leave(std::move(lock));
+}
+
 void QuorumUpload::Evict(size_t index) {
   Lock lock(mutex_);
   Enter();
-  if (rules_.IsLive(index)) set_->CountDropped();
+  if (rules_.IsLive(index)) set_->Count(&PeerGroupStats::dropped);
   Drop(index, absl::ResourceExhaustedError(
                   "dropped, because too many uploads that have their quorum still wait for it"));
   Leave(std::move(lock));
@@ -443,6 +499,9 @@ void QuorumUpload::Evict(size_t index) {
 void QuorumUpload::OnRestExpired() {
   Lock lock(mutex_);
   Enter();
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    if (rules_.IsLive(i)) set_->Count(&PeerGroupStats::dropped);
+  }
   DropAll(
       absl::DeadlineExceededError("it has not finished within Timeouts::request after the quorum"));
   Leave(std::move(lock));

@@ -14,6 +14,7 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -58,6 +59,7 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
             const absl::Status& refusal, StreamOptions options);
   void Write(UploadMessages messages, WriteHandler completion, const Blocking* blocking = nullptr);
   void Finish(RawQuorumCompletion completion, const Blocking* blocking = nullptr);
+  void Reclaim(size_t messages);
   // `unless_finishing`: the handle was dropped.
   void Cancel(bool unless_finishing);
   absl::Status CheckMayBlock() const;
@@ -71,6 +73,7 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
     std::shared_ptr<StreamEnd> stream;
 
     Ring<Buffer> backlog;
+    Ring<std::pair<size_t, std::weak_ptr<const void>>> lent;  // attachments, by message number
     size_t sent = 0;  // bytes
     std::optional<Buffer> reply;
     absl::Status dropped;   // the cause
@@ -91,12 +94,14 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
   void DropStragglers();
   void CountBacklogs();
   void Append();
+  void Lend(size_t index, Buffer& message);
+  void AwaitSilence();
   void TakeStep(size_t index);
   void Drop(size_t index, const absl::Status& cause);
   void DropAll(const absl::Status& cause);
   void OnReached(bool in_event);
   void LetTrail(size_t index, TimePoint now);
-  void WarnIfFailed(const RawPeerResult& result);
+  void ReportIfMissed(const RawPeerResult& result);
   absl::Status Error() const;
 
   void Read(size_t index);
@@ -106,6 +111,7 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
   void OnWritten(size_t index, size_t bytes, const absl::Status& status);
   void OnInputRead(size_t index);
   void OnTick();
+  void OnSilence(size_t appended);
   void Evict(size_t index);
   void OnRestExpired();
 
@@ -133,6 +139,7 @@ class QuorumUpload final : public std::enable_shared_from_this<QuorumUpload> {
   bool ticks_ = false;
   size_t counted_bytes_ = 0;           // in ManagerContext::upload_backlog_bytes
   std::optional<Alarms::Id> timeout_;  // of a blocking call, and then of the rest
+  std::optional<Alarms::Id> silence_;  // set once an attachment has a release callback
 };
 
 }  // namespace grid::internal

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <ranges>
 
 #include "grid/base/invariant.h"
 
@@ -50,6 +51,7 @@ void UploadRules::Advance(TimePoint now, bool memory_is_short) {
       target.room = most_;
     }
   }
+  kept_for_ = AnyKeeps() && QuorumHasReleased() ? kept_for_ + elapsed : Duration(0);
   since_append_ += elapsed;
   now_ = now;
 }
@@ -80,6 +82,14 @@ void UploadRules::Append(absl::FunctionRef<size_t(size_t)> bytes) {
   }
   since_append_ = Duration(0);
   wants_write_ = false;
+  ++appended_;
+}
+
+void UploadRules::Reclaim(size_t messages) {
+  messages = std::min(messages, appended_ + size_t{wants_write_});
+  if (messages <= reclaimed_) return;
+  reclaimed_ = messages;
+  kept_for_ = Duration(0);
 }
 
 void UploadRules::Finish() {
@@ -131,6 +141,19 @@ bool UploadRules::lost() const {
 
 bool UploadRules::AnyIsFull() const {
   return std::any_of(targets_.begin(), targets_.end(), IsFull);
+}
+
+bool UploadRules::AnyKeeps() const {
+  return reclaimed_ != 0 && std::ranges::any_of(std::views::iota(size_t{0}, targets_.size()),
+                                                [this](size_t i) { return Keeps(i); });
+}
+
+bool UploadRules::QuorumHasReleased() const {
+  QuorumTally released = succeeded_;
+  for (size_t i = 0; i < targets_.size(); ++i) {
+    if (IsLive(i) && !Keeps(i)) released.Add(i);
+  }
+  return released.IsQuorum();
 }
 
 bool UploadRules::QuorumIsIdle() const {

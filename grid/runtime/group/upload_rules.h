@@ -11,6 +11,9 @@
 // message at once and look idle, even if they are only slightly faster. So they count as busy for as
 // long as a message took before. In effect a target stays while it keeps half of the earlier pace.
 //
+// A program may also wait for the memory of its attachments. A target is then a straggler if it keeps
+// that memory for a whole allowance after a quorum has released it.
+//
 // A state machine without threads or a clock. Advance must precede each event.
 #ifndef GRID_GRID_RUNTIME_GROUP_UPLOAD_RULES_H_
 #define GRID_GRID_RUNTIME_GROUP_UPLOAD_RULES_H_
@@ -18,6 +21,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -31,7 +35,7 @@ class UploadRules {
  public:
   static constexpr Duration kAllowance = std::chrono::seconds(2);
   static constexpr Duration kShortWait = std::chrono::milliseconds(200);
-  // While IsHeld, Advance must be called this often.
+  // While NeedsTicks, Advance must be called this often.
   static constexpr Duration kTick = std::chrono::milliseconds(100);
 
   enum class Step { kNone, kWrite, kHalfClose };
@@ -62,6 +66,11 @@ class UploadRules {
   // Adds a message to the backlog of each live target. `bytes` returns its size for a target.
   void Append(absl::FunctionRef<size_t(size_t)> bytes);
   void Finish();
+  // The program waits for the attachments of the first `messages`, as far as it has written them.
+  void Reclaim(size_t messages);
+  // The number of the oldest message whose attachment the target still uses; SIZE_MAX for none. Unlike
+  // the events, this precedes Advance.
+  void SetOldestLent(size_t target, size_t message) { targets_[target].oldest_lent = message; }
 
   // The caller must take the step. OnWritten follows a kWrite, which is for the oldest message.
   Step TakeStep(size_t target);
@@ -73,8 +82,10 @@ class UploadRules {
 
   // Whether a write waits for some targets although a quorum has sent its whole backlog.
   bool IsHeld() const { return wants_write_ && AnyIsFull() && QuorumIsIdle(); }
+  bool NeedsTicks() const { return IsHeld() || AnyKeeps(); }
   bool IsStraggler(size_t target) const {
-    return targets_[target].allowance <= Duration(0) && HoldsUp(target);
+    return (targets_[target].allowance <= Duration(0) && HoldsUp(target)) ||
+           (kept_for_ >= kAllowance && Keeps(target) && QuorumHasReleased());
   }
   // Such a target gets no allowance if it has hung in another upload.
   bool IsStalled(size_t target) const { return waiting(target) >= kShortWait && HoldsUp(target); }
@@ -87,6 +98,7 @@ class UploadRules {
                     kLeastBytes * targets_[target].backlog.messages);
   }
   size_t largest(size_t target) const { return targets_[target].largest; }
+  size_t appended() const { return appended_; }
   bool finishing() const { return finishing_; }
   bool reached() const { return succeeded_.IsQuorum(); }
   bool lost() const;
@@ -102,6 +114,7 @@ class UploadRules {
     Backlog room;          // `most_`, or less while memory is short
     size_t largest = 0;    // of its messages
     Duration allowance = kAllowance;
+    size_t oldest_lent = SIZE_MAX;
   };
 
   // Another target may be ahead by its whole window and one message, without being faster.
@@ -116,6 +129,12 @@ class UploadRules {
   bool HoldsUp(size_t target) const { return IsFull(targets_[target]) && IsHeld(); }
   bool AnyIsFull() const;
   bool QuorumIsIdle() const;
+  // Whether the target uses memory that the program waits for.
+  bool Keeps(size_t target) const {
+    return IsLive(target) && targets_[target].oldest_lent < reclaimed_;
+  }
+  bool AnyKeeps() const;
+  bool QuorumHasReleased() const;
 
   const QuorumRule rule_;
   const Backlog most_;
@@ -124,6 +143,8 @@ class UploadRules {
   size_t ended_ = 0;
   bool wants_write_ = false, finishing_ = false;
   TimePoint now_;
+  size_t appended_ = 0, reclaimed_ = 0;  // messages
+  Duration kept_for_{0};                 // since a quorum has released the reclaimed ones
 
   // The pace of the upload while no target holds it up.
   Duration since_append_{0}, free_time_{0};

@@ -19,6 +19,7 @@ Incoming::Incoming(std::shared_ptr<ManagerCore> core, AcceptedTransport accepted
       transport_(std::move(accepted.transport)),
       admission_(std::move(accepted.admission)),
       deadline_(accepted.handshake_deadline),
+      order_(accepted.order),
       activity_(std::move(activity)),
       timer_(loop.io(), *context_.clock, [this] {
         core_->acceptor().CountRefused("handshake-timeout");
@@ -118,6 +119,9 @@ void Incoming::OnMessage(BytesView message) {
                                                         Piece(here.substr(0, here.rfind(':'))))));
   }
   if (peer != nullptr && theirs_.has_value() && !CheckReplacement(*request, *peer, origin)) return;
+  if (peer != nullptr && peer->IsLate(order_)) {
+    return Refuse(kCrossedDial, absl::AbortedError("a later dial has connected already"));
+  }
   AcceptorIntroduction introduction;
   if (const ClusterRules* const rules = core_->cluster_rules(); rules != nullptr && !member) {
     introduction.claim = rules->OwnClaim();
@@ -131,8 +135,9 @@ void Incoming::OnMessage(BytesView message) {
     peer = *std::move(added);
   }
   if (!member) {
-    peer = core_->AddClient(std::make_shared<Peer>(core_, name, loop_.index(), Peer::Kind::kClient),
-                            identity->role);
+    peer = std::make_shared<Peer>(core_, name, loop_.index(), Peer::Kind::kClient);
+    peer->SetOrder(order_);
+    peer = core_->AddClient(std::move(peer), identity->role);
   }
   if (peer == nullptr) return Refuse("client-limit", core_->TooManyClientsError());
 
@@ -148,6 +153,7 @@ void Incoming::OnMessage(BytesView message) {
   established.identity = *std::move(identity);
   established.proof = std::move(proof);
   established.origin = std::move(origin);
+  established.order = order_;
   // One who announces nothing is of version 1, and is to hear nothing of it.
   const bool extended = request->extensions != Extensions();
   established.extensions = agreed;

@@ -68,6 +68,7 @@ class Incoming final : public TransportHandler,
   std::unique_ptr<Transport> transport_;
   Admission admission_;
   const TimePoint deadline_;
+  const uint64_t order_;
   Activity activity_;
   LoopTimer timer_;
   std::shared_ptr<Incoming> self_;  // from Start until it is done

@@ -323,8 +323,9 @@ std::shared_ptr<Peer> ManagerCore::AddClient(std::shared_ptr<Peer> client, Calle
       return nullptr;
     }
     if (is_free && lacks_descriptors) return nullptr;
-    if (phase_ != Phase::kRunning || (!is_free && !at->second->is_client())) {
-      // We stop, or it has just been made a member: its connection is dropped.
+    if (phase_ != Phase::kRunning ||
+        (!is_free && (!at->second->is_client() || at->second->IsLate(client->order())))) {
+      // Drop the connection, because we stop, or its name has just become a member's or a later dial's.
       client->Shutdown(DisconnectedError("can't add another client", Delivery::kNotSent), nullptr);
     } else if (is_free) {
       peers_.emplace(host, client);

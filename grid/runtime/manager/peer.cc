@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "grid/base/creation_order.h"
 #include "grid/base/text.h"
 #include "grid/runtime/link/link.h"
 #include "grid/runtime/link/loopback_transport.h"
@@ -204,7 +205,8 @@ void Peer::Establish(Established established) {
   // One that was lost meanwhile replaces nothing.
   if (!established.parked->closed()) {
     std::lock_guard lock(mutex_);
-    if (YieldsToLink(established.instance, established.origin)) {
+    if (YieldsToLink(established.instance, established.origin) ||
+        IsLate(established.order.value_or(UINT64_MAX))) {
       // Not from inside the transport's own callback.
       IoLoop& loop = *established.loop;
       return loop.Post([dropped = std::move(established)] {});
@@ -297,6 +299,7 @@ void Peer::Install(Established established) {
       if (place_ == nullptr) place_ = core_->placement()->Take(LoopPlacement::kMayDial);
       if (!is_self()) place_->Set(loop.index(), LoopPlacement::kConnection);
       origin_ = std::move(established.origin);
+      order_ = established.order.value_or(CreationNumber::Next());
       has_identity_ = origin_.number != 0;
       if (kind_ == Kind::kMember && origin_.remote == host_) name_confirmed_ = true;
       connected_at_ = now;

@@ -109,6 +109,7 @@ struct Established {
   CallerIdentity identity;                      // of the remote process
   Proof proof;                                  // of that identity
   Origin origin;
+  std::optional<uint64_t> order = {};  // AcceptedTransport::order, if we have accepted it
   bool draining = false;  // AcceptorIntroduction::draining
 };
 
@@ -187,6 +188,12 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   std::optional<std::string> DisplacedBy(const InstanceId& instance) const;
   // Whether a reverse dial of the process `instance` has crossed a dial of ours, which wins.
   bool Crosses(const InstanceId& instance, const Origin& reverse) const;
+  // Whether this peer has had a connection since we accepted the dial of this order. Its dialer has then
+  // abandoned that dial, or does not need it.
+  bool IsLate(uint64_t order) const { return order < order_; }
+  // For a client's new Peer, before its connection is installed.
+  void SetOrder(uint64_t order) { order_ = order; }
+  uint64_t order() const { return order_; }
   // The name that `instance` has dialed for its present connection; empty if it has none.
   std::string DialedAs(const InstanceId& instance) const;
   // On the thread of `established.loop`. Ends the present link, if there is one, then starts the
@@ -441,6 +448,7 @@ class Peer final : public LinkOwner, public std::enable_shared_from_this<Peer> {
   ConnectionState state_ ABSL_GUARDED_BY(mutex_) = ConnectionState::kUnconnected;
   PeerLinks links_ ABSL_GUARDED_BY(mutex_);
   Origin origin_ ABSL_GUARDED_BY(mutex_);           // of the own link, or of the last one
+  std::atomic<uint64_t> order_{0};  // of that link: when we have accepted it, or our dial has ended
   TimePoint connected_at_ ABSL_GUARDED_BY(mutex_);  // of the own link
   TimePoint lost_at_ ABSL_GUARDED_BY(mutex_) = TimePoint::min();  // the last link
   // Whether the peer speaks the extension `identity`; nothing before the first handshake.

@@ -289,6 +289,12 @@ struct Habit {
   const char* input = "";
 };
 
+TEST_F(MisconfigurationTest, CheckPrintsTheNameOfTheLogLevel) {
+  EXPECT_THAT(
+      RunProgram({kGridnode, "--check", "--local", "127.0.0.1:1", "--log-level", "INFO"}).out,
+      ::testing::ContainsRegex("--log-level +info"));
+}
+
 TEST_F(MisconfigurationTest, HabitsOfOtherToolsLeadToOurWords) {
   Start(0, token_, /*lists_all=*/false);
   WriteFile(dir_.File("nested.yaml"), "local: 127.0.0.1:1\ntls:\n  cert: a.pem\n");

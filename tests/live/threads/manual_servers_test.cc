@@ -162,7 +162,7 @@ constexpr grid::SingleHandler<Item, grid::NoPayload> kPut{grid::HandlerId{21}};
 asio::awaitable<absl::Status> Put(grid::PeerGroup group, Item item) {
   const absl::StatusOr<grid::PeerGroup> owners = group.View(group.Owners(item.key, 3));
   if (!owners.ok()) co_return owners.status();
-  const auto copies = co_await owners->Quorum(kPut, item, {.count = 2});
+  const auto copies = co_await owners->Quorum(kPut, item);
   co_return copies.status();
 }
 

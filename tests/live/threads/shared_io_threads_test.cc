@@ -15,7 +15,6 @@
 #include <thread>
 #include <vector>
 
-#include "handlers/delivery.h"
 #include "tests/live/embedding_kit.h"
 #include "tests/live/free_port.h"
 #include "tests/live/shared_io_kit.h"
@@ -178,17 +177,10 @@ TEST_P(SharedIoThreads, ConnectionsThatAreLostUnderLoad) {
       std::this_thread::sleep_for(milliseconds(1));
     }
   });
-  // Retry once for each of the two dials that the rounds cut short. The peer may accept such a dial late,
-  // and it then replaces the working connection.
-  const auto echo = [&] {
-    absl::Status status = Echo(*a, hosts_[1]);
-    for (int dial = 0; dial < 2 && IsDisconnected(status); ++dial) status = Echo(*a, hosts_[1]);
-    return status;
-  };
   for (int round = 0; round < 20; ++round) {
     // Some connections are lost when they carry calls, the others wherever their making has got to.
     if (round % 4 < 2) {
-      EXPECT_EQ(echo(), absl::OkStatus());
+      EXPECT_TRUE(Echo(*a, hosts_[1]).ok());
       const int before = answered_;
       EXPECT_TRUE(WaitFor([&] { return answered_ > before; }));
     } else {
@@ -202,7 +194,7 @@ TEST_P(SharedIoThreads, ConnectionsThatAreLostUnderLoad) {
   }
   over = true;
   caller.join();
-  EXPECT_EQ(echo(), absl::OkStatus());
+  EXPECT_TRUE(Echo(*a, hosts_[1]).ok());
   EXPECT_TRUE(AllCompleted());
   a->Stop();
   b->Stop();

@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <link.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -11,6 +12,7 @@
 #include <boost/asio/ssl/error.hpp>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 
 #include "bench/common/make_certificate.h"
@@ -124,6 +126,23 @@ TEST_F(TlsRecordsTest, HowItEnds) {
   const std::array<asio::const_buffer, 1> some = {asio::buffer(text)};
   EXPECT_EQ(ends_[0]->Write(some, /*more=*/false, ec), 0u);
   EXPECT_EQ(ec, asio::error::operation_aborted);
+}
+
+// glibc takes these bytes from the stack of every thread, which may have only 16 KiB.
+TEST(ThreadStackTest, ThreadLocalVariablesTakeAtMost4KiB) {
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+  GTEST_SKIP() << "a sanitizer has variables of its own";
+#endif
+  size_t bytes = 0;
+  dl_iterate_phdr(
+      [](dl_phdr_info* module, size_t, void* sum) {
+        for (const auto& segment : std::span(module->dlpi_phdr, module->dlpi_phnum)) {
+          if (segment.p_type == PT_TLS) *static_cast<size_t*>(sum) += segment.p_memsz;
+        }
+        return 0;
+      },
+      &bytes);
+  EXPECT_LE(bytes, 4096u);
 }
 
 }  // namespace

@@ -394,6 +394,61 @@ TEST_F(LastingActorsTest, ReplacedSubscriberStartsAgainAndOtherActorsStayStopped
   EXPECT_EQ(simulation_->actors(0).Residents()[0].name.text(), "t/sum/0");
 }
 
+// The subscriber t/sum/0 is replaced by a version whose starts fail while `broken_` is set.
+class FailedReloadTest : public LastingActorsTest {
+ protected:
+  void SetUp() override {
+    StartCluster(1);
+    Increase(0, 1);
+    Publisher publisher(
+        simulation_->actors(kClient).To(Selector::Under(*Path::Parse("t/sum")), Routing::All()));
+    testing::Probe<absl::Status> published;
+    publisher.Send(kIncrease, 2, published.Handler());
+    ASSERT_EQ(Await(published), absl::OkStatus());
+    kind_.factory = [this, make = Factory()](const StartArguments& start) {
+      ++starts_;
+      if (broken_) throw std::runtime_error("a slip");
+      return make(start);
+    };
+    Reload();
+    ASSERT_GT(starts_, 0);
+  }
+  void Reload() {
+    ++kind_.version;
+    ASSERT_EQ(simulation_->parts(0).AddKinds(Kinds()), absl::OkStatus());
+    simulation_->RunFor(seconds(5));
+  }
+  bool Runs() { return !simulation_->actors(0).Residents().empty(); }
+
+  bool broken_ = true;
+  int starts_ = 0;
+};
+
+TEST_F(FailedReloadTest, SubscriberReturnsOnceItsStartSucceeds) {
+  broken_ = false;
+  simulation_->RunFor(seconds(10));
+  EXPECT_TRUE(Runs());
+}
+
+TEST_F(FailedReloadTest, BrokenVersionIsTriedRarely_AndTheNextReloadStartsTheSubscriber) {
+  EXPECT_EQ(Increase(0, 1), -1);
+  simulation_->RunFor(seconds(600));
+  EXPECT_LT(starts_, 40);
+  EXPECT_EQ(simulation_->cluster().log(0).Count("publications now skip it"), 1u);
+  broken_ = false;
+  Reload();
+  EXPECT_TRUE(Runs());
+}
+
+TEST_F(FailedReloadTest, SubscriberThatHasRunAndWasStoppedStaysDown) {
+  broken_ = false;
+  Increase(0, 1);
+  StopActor(0, StopMode::kAfterQueue);
+  simulation_->RunFor(seconds(600));
+  Reload();
+  EXPECT_FALSE(Runs());
+}
+
 TEST_F(LastingActorsTest, StopFailsIfItsHookIsCutShort) {
   StartCluster(1);
   const auto stop = [this](StopMode mode, milliseconds limit) {

@@ -183,6 +183,55 @@ TEST_F(QuorumStreamTest, AttachmentIsInUseUntilTheLastTargetHasIt) {
   EXPECT_TRUE(released);
 }
 
+// The program has one buffer, and so awaits the release of each write.
+class OneBufferTest : public QuorumStreamTest {
+ protected:
+  // Returns the time that it has taken.
+  Duration PutInTurn(bool reclaims) {
+    Start();
+    const TimePoint begun = cluster().Now();
+    Writer writer = Open();
+    for (int i = 0; i < kLarge; ++i) {
+      testing::Probe<absl::Status> written;
+      writer.Write({i, Attachment(Zeros(kChunk), [this] { ++released_; })}, written.Handler());
+      if (reclaims) writer.Reclaim();
+      EXPECT_EQ(Await(written), absl::OkStatus());
+      if (!cluster().RunUntil([&] { return released_ > i; }, minutes(3))) return Duration::max();
+    }
+    EXPECT_TRUE(Finish(writer).ok());
+    return cluster().Now() - begun;
+  }
+
+  int released_ = 0;
+};
+
+TEST_F(OneBufferTest, HungReplicaIsDroppedAfter2Seconds) {
+  disks_[2].fault = Fault::kHangs;
+  EXPECT_LT(PutInTurn(/*reclaims=*/true), milliseconds(2'300));
+  EXPECT_THAT(ResultOf(2).ToString(), HasSubstr("straggler"));
+  EXPECT_EQ(group_->Stats().dropped, 1u);
+  EXPECT_EQ(group_->Stats().missed, 1u);
+}
+
+TEST_F(OneBufferTest, HungReplicaIsDroppedWithoutReclaimToo) {
+  disks_[2].fault = Fault::kHangs;
+  EXPECT_THAT(PutInTurn(/*reclaims=*/false),
+              AllOf(::testing::Gt(seconds(60)), ::testing::Lt(seconds(123))));
+}
+
+TEST_F(OneBufferTest, SlowReplicaStays) {
+  disks_[2].per_chunk = milliseconds(400);
+  PutInTurn(/*reclaims=*/true);
+  EXPECT_EQ(ResultOf(2), absl::OkStatus());
+}
+
+TEST_F(OneBufferTest, NeededReplicaStays) {
+  disks_[1].fault = Fault::kFails;
+  disks_[2].per_chunk = seconds(3);
+  PutInTurn(/*reclaims=*/true);
+  EXPECT_EQ(ResultOf(2), absl::OkStatus());
+}
+
 TEST_F(QuorumStreamTest, SlightlySlowerReplicaStays) {
   for (Disk& disk : disks_) disk.per_chunk = milliseconds(40);
   disks_[2].per_chunk = milliseconds(50);

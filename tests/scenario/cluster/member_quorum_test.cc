@@ -213,7 +213,12 @@ TEST(MemberQuorumTest, NeedsACountWithDiscovery_AndBeforeAJoin) {
       EXPECT_THAT(acks.status().ToString(), HasSubstr("QuorumOptions::count")) << node;
     }
   }
-  EXPECT_TRUE(replicas.Call(replicas.Group(0), {.count = 2}).ok());
+  const PeerGroup group = replicas.Group(0);
+  EXPECT_TRUE(replicas.Call(group, {.count = 2}).ok());
+  EXPECT_EQ(replicas.Call(group.View(group.Owners("key", 5)).value()).value().size(), 3u);
+  EXPECT_THAT(
+      replicas.Call(group.View(group.Owners("key", 7))->Subroute("disk")).status().ToString(),
+      HasSubstr("lacks 4 of its owners"));
 }
 
 // Members crash, stop, restart, join and are cut off, while members and a client write.

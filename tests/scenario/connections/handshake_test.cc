@@ -274,6 +274,19 @@ TEST_F(RawHandshakeTest, SecondConnectionOfAHost_ReplacesTheFirst) {
   EXPECT_EQ(cluster().manager(0).Connection(host).state(), ConnectionState::kConnected);
 }
 
+// The late dial may be of the same process, or of one that has died since.
+TEST_F(RawHandshakeTest, EarlierDialThatConnectsLate_IsRefused) {
+  const std::string host = Name(true);
+  RawDialer late, working;
+  Dial(late, host);
+  Connect(working, host);
+  SendConnect(late, host);
+  cluster().RunFor(seconds(2));
+  EXPECT_FALSE(late.Response().accepted);
+  EXPECT_FALSE(working.closed);
+  EXPECT_EQ(Refused(0, "crossed-dial"), 1u);
+}
+
 // The new connection dies in the very moment in which it takes the old one's place.
 TEST_F(RawHandshakeTest, ReplacementThatDiesAtOnce_LeavesNoConnectionBehind) {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
@@ -359,6 +372,22 @@ TEST_F(RawClientTest, SecondConnectionOfAName_ReplacesTheFirst) {
   EXPECT_FALSE(second.closed);
   EXPECT_EQ(Clients(), 1u);
   EXPECT_EQ(cluster().manager(0).Stats().total.connects, 2u);
+}
+
+TEST_F(RawClientTest, EarlierDialNeverReplacesALaterOne) {
+  for (uint64_t seed = 1; seed <= 50; ++seed) {
+    SCOPED_TRACE(seed);
+    StartListener({.nodes = 1, .seed = seed, .interleave = true});
+    RawDialer earlier, later;
+    Dial(earlier, "x");
+    Dial(later, "x");
+    SendConnect(seed % 2 == 0 ? earlier : later, "x");
+    SendConnect(seed % 2 == 0 ? later : earlier, "x");
+    cluster().RunFor(seconds(3));
+    ASSERT_TRUE(earlier.closed);
+    ASSERT_FALSE(later.closed);
+    ASSERT_EQ(Clients(), 1u);
+  }
 }
 
 // Whenever a connection dies, nothing of its client stays behind.

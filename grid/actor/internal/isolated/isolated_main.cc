@@ -150,7 +150,7 @@ class IsolatedMain {
         }
         return;
       case IsolatedFrame::kLease:
-        if (lease_ != nullptr) lease_->Extend(FromWire(frame.time) + lease_->Suspended());
+        if (lease_ != nullptr) lease_->Extend(LeaseEndFromWire(frame.time, lease_->Suspended()));
         // The host kills the process of any other actor.
         if (cell_ != nullptr && cell_->options().fenced_stop_hook && !lease_->Valid()) {
           cell_->LoseLease(cell_->lease().why());
@@ -177,7 +177,7 @@ class IsolatedMain {
           absl::StrCat("this program has no kind for ", arguments->name.text())));
     }
     lease_ = std::make_shared<LeaseToken::State>(
-        RealClock(), FromWire(frame.time) + LeaseToken::SuspendedBy(*RealClock()));
+        RealClock(), LeaseEndFromWire(frame.time, LeaseToken::SuspendedBy(*RealClock())));
     runtime_ = std::make_shared<ActorRuntime>(io_, actors_, RealClock(), DefaultLog());
     // Its mailbox is with the host, which then stops us.
     runtime_->stop_self = [this](StopMode mode) {

@@ -37,6 +37,10 @@ int64_t ToWire(TimePoint time) {
 TimePoint FromWire(int64_t time) {
   return TimePoint(std::chrono::duration_cast<Duration>(std::chrono::nanoseconds(time)));
 }
+TimePoint LeaseEndFromWire(int64_t time, Duration suspended) {
+  const TimePoint end = FromWire(time);
+  return end == TimePoint::min() || end == TimePoint::max() ? end : end + suspended;
+}
 
 void SetCaller(const Caller& caller, IsolatedFrame& frame) {
   frame.host = caller.host;

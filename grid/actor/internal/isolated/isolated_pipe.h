@@ -90,6 +90,8 @@ Buffer PayloadOf(const absl::Status& status);
 LetterOutcome OutcomeOf(Buffer payload);
 int64_t ToWire(TimePoint time);
 TimePoint FromWire(int64_t time);
+// Adds the time of suspensions to the end of a lease. A lost or an endless lease stays so.
+TimePoint LeaseEndFromWire(int64_t time, Duration suspended);
 // The sending process, in a frame and back.
 void SetCaller(const Caller& caller, IsolatedFrame& frame);
 Caller CallerOf(const IsolatedFrame& frame);

@@ -61,13 +61,16 @@ std::map<std::string, size_t> PlanRebalancing(const std::string& self,
 
 Rebalancer::Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock,
                        std::shared_ptr<const KindTable> kinds, ActorHost& actors,
-                       KindStarter& starter, GossipMembership& members)
+                       KindStarter& starter, GossipMembership& members, Directory& directory,
+                       std::shared_ptr<LogSink> log)
     : io_(io),
       clock_(std::move(clock)),
       kinds_(std::move(kinds)),
       actors_(actors),
       starter_(starter),
       members_(members),
+      restarts_(
+          std::make_shared<SubscriberRestarts>(io, *clock_, directory, starter, std::move(log))),
       timer_(io, *clock_, [this] { Round(); }) {
   timer_.Set(clock_->Now());
 }
@@ -75,6 +78,7 @@ Rebalancer::Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock
 void Rebalancer::SetKinds(std::shared_ptr<const KindTable> kinds) {
   kinds_ = std::move(kinds);
   counted_.clear();
+  restarts_->OnReload();
   Round();
 }
 
@@ -87,6 +91,7 @@ std::vector<LocalActor> Rebalancer::ActorsOf(const Kind& kind) const {
 
 void Rebalancer::Round() {
   timer_.Set(clock_->Now() + kRebalancingPeriod);
+  restarts_->Tick();
   const bool quiet = moving_ == 0;
   // Also for outdated actors, because a start that began before the replacement may end much later.
   if (const uint64_t now = actors_.changes(); std::exchange(changes_, now) != now) counted_.clear();
@@ -133,7 +138,6 @@ size_t Rebalancer::StopOutdated(const Kind& kind, const std::vector<LocalActor>&
 void Rebalancer::OnReplaced(const Name& name, const std::optional<Attributes>& subscriber) {
   const Kind* const kind = kinds_->Find(name);
   if (!subscriber.has_value() || !kind->activation.on_call() || kind->revive) return;
-  // Start the subscriber again, because a publication would not.
   StartRequest request{.name = name};
   for (const auto& [key, value] : *subscriber) {
     if (key.starts_with(kParameterPrefix))
@@ -141,7 +145,7 @@ void Rebalancer::OnReplaced(const Name& name, const std::optional<Attributes>& s
   }
   request.policy.retry_maybe_executed = request.policy.retry_executed = true;
   request.running.emplace();  // as for a call, the hashes of the names spread the actors
-  starter_.Start(std::move(request), BindTo(io_, [](const absl::StatusOr<StartResult>&) {}));
+  restarts_->Start(std::move(request));
 }
 
 std::map<std::string, size_t> Rebalancer::Counts(const Kind& kind, size_t own) const {
@@ -207,11 +211,7 @@ void Rebalancer::OnStopped(const Place& place, const StartRequest& start,
 void Rebalancer::OnStarted(const Place& place, const Name& name,
                            const absl::StatusOr<StartResult>& started) {
   --moving_;
-  // A call would start the actor again, but a publication for its subscriptions would not.
-  if (!started.ok()) {
-    starter_.Start(StartRequest{.name = name, .placement = Placement::On(members_.self())},
-                   BindTo(io_, [](const absl::StatusOr<StartResult>&) {}));
-  }
+  if (!started.ok()) restarts_->Start({.name = name, .placement = Placement::On(members_.self())});
   if (started.ok() && started->member != members_.self()) ++moved_;
   const auto found = records_.find(place);
   // A message may have started the actor elsewhere, which says nothing about that member.

@@ -24,6 +24,7 @@
 #include <vector>
 
 #include "grid/actor/internal/host/actor_host.h"
+#include "grid/actor/internal/supervise/subscriber_restarts.h"
 #include "grid/actor/kind.h"
 #include "grid/actor/kind_starter.h"
 #include "grid/loop/loop_timer.h"
@@ -44,7 +45,7 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
  public:
   Rebalancer(boost::asio::io_context& io, std::shared_ptr<Clock> clock,
              std::shared_ptr<const KindTable> kinds, ActorHost& actors, KindStarter& starter,
-             GossipMembership& members);
+             GossipMembership& members, Directory& directory, std::shared_ptr<LogSink> log);
 
   // The kinds have changed.
   void SetKinds(std::shared_ptr<const KindTable> kinds);
@@ -78,6 +79,7 @@ class Rebalancer final : public std::enable_shared_from_this<Rebalancer> {
   ActorHost& actors_;
   KindStarter& starter_;
   GossipMembership& members_;
+  const std::shared_ptr<SubscriberRestarts> restarts_;
   LoopTimer timer_;
   std::string published_;
   // The numbers of all actors and of outdated ones, by kind, as of ActorHost::changes `changes_`.
