@@ -90,8 +90,9 @@ internal::QuorumPeers ChooseQuorumPeers(const internal::GroupRoute& group,
     internal::QuorumPeers all(group.set->All(path, group.view.get()), count, false);
     if (count == 0 && group.absent != 0) {
       all.size.rule.needed = (all.peers.size() + group.absent) / 2 + 1;
-      all.size.note = absl::StrCat("; the key lacks ", group.absent,
-                                   " of its owners, because too few members are up");
+      all.size.note =
+          absl::StrCat("; the key lacks ", group.absent,
+                       " of its owners, because the group has too few members that are up");
     }
     return all;
   }

@@ -251,6 +251,27 @@ def test_an_upload_ends_like_a_stream(group, shards):
     assert [shard.drained for shard in shards] == [[[0, 1, 2]]] * 3
 
 
+def test_a_timeout_ends_a_finish_that_waits_behind_writes_to_a_hung_server(member):
+    stall = grid.Handler[None, None](1, input=grid.Shared[None])
+
+    @member.handle(stall)
+    async def never_read(*_):
+        yield await asyncio.sleep(3600)
+
+    async def upload(group):
+        stream = group.aio.upload(stall)
+        writes = [asyncio.ensure_future(stream.write(grid.Shared(None, bytes(8 << 20)))) for _ in range(12)]
+        await writes[0]
+        finish = asyncio.ensure_future(stream.finish())
+        await asyncio.sleep(0)
+        finish.cancel()
+        ended, _ = await asyncio.wait([finish, *writes], timeout=LIMIT)
+        assert finish in ended and any(write.exception() for write in writes)
+
+    with member, grid.Client(member.name) as client:
+        asyncio.run(upload(client.group()))
+
+
 def test_a_write_that_is_cancelled_before_its_turn_cancels_the_upload(group, shards):
     async def with_a_hole():
         async with group.aio.upload(DRAIN) as upload:

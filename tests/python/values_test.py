@@ -206,6 +206,20 @@ def test_declared_classes_count_for_the_limit_on_memory(monkeypatch: pytest.Monk
         form.decode(payload)
 
 
+def test_a_union_gets_back_the_memory_of_its_decoded_items(monkeypatch: pytest.MonkeyPatch) -> None:
+    scan = grid._native.scan
+    monkeypatch.setattr(grid._native, "scan", lambda *arguments: (scan(*arguments)[0], 1 << 10))
+    form = Form(list[tuple[int, int] | tuple[int, int, int]], limited=True)
+    assert form.decode(msgpack.packb([[1, 2]] * 20_000)) == [(1, 2)] * 20_000
+
+
+def test_a_large_set_is_refused_before_it_is_built(monkeypatch: pytest.MonkeyPatch) -> None:
+    payload, scan = msgpack.packb([number % 200 for number in range(100_000)]), grid._native.scan
+    monkeypatch.setattr(grid._native, "scan", lambda *arguments: (scan(*arguments)[0], 1 << 20))
+    with pytest.raises(grid.InvalidArgument, match="more memory"):
+        Form(set[int], limited=True).decode(payload)
+
+
 def test_the_default_limit_refuses_many_small_sets() -> None:
     with pytest.raises(grid.InvalidArgument, match="more memory"):
         Form(list[set[int]], limited=True).decode(msgpack.packb([[1, 2, 3, 4, 5]] * 600_000))

@@ -69,9 +69,8 @@ void UploadRules::Append(absl::FunctionRef<size_t(size_t)> bytes) {
   }
   if (throttled_bytes_ > 0) {
     throttled_bytes_ -= std::min(throttled_bytes_, largest);
-    const double share = static_cast<double>(largest) / static_cast<double>(free_bytes_);
-    const auto takes = std::chrono::duration_cast<Duration>(free_time_ * share);
-    busy_until_ = std::min(std::max(busy_until_, now_) + takes, now_ + kLongestUploadStep);
+    busy_until_ =
+        std::min(std::max(busy_until_, now_) + TimeFor(largest), now_ + kLongestUploadStep);
   } else {
     if (free_bytes_ / kPacedBacklogs > most_.bytes) {
       free_time_ /= 2;
@@ -83,6 +82,12 @@ void UploadRules::Append(absl::FunctionRef<size_t(size_t)> bytes) {
   since_append_ = Duration(0);
   wants_write_ = false;
   ++appended_;
+}
+
+Duration UploadRules::TimeFor(size_t bytes) const {
+  const double share =
+      static_cast<double>(bytes) / static_cast<double>(std::max(free_bytes_, kLeastBytes));
+  return std::chrono::duration_cast<Duration>(free_time_ * share);
 }
 
 void UploadRules::Reclaim(size_t messages) {

@@ -12,7 +12,8 @@
 // long as a message took before. In effect a target stays while it keeps half of the earlier pace.
 //
 // A program may also wait for the memory of its attachments. A target is then a straggler if it keeps
-// that memory for a whole allowance after a quorum has released it.
+// that memory after a quorum has released it: for a whole allowance, and for as long as its largest
+// message takes at half the pace.
 //
 // A state machine without threads or a clock. Advance must precede each event.
 #ifndef GRID_GRID_RUNTIME_GROUP_UPLOAD_RULES_H_
@@ -85,7 +86,8 @@ class UploadRules {
   bool NeedsTicks() const { return IsHeld() || AnyKeeps(); }
   bool IsStraggler(size_t target) const {
     return (targets_[target].allowance <= Duration(0) && HoldsUp(target)) ||
-           (kept_for_ >= kAllowance && Keeps(target) && QuorumHasReleased());
+           (Keeps(target) && kept_for_ >= kAllowance + 2 * TimeFor(largest(target)) &&
+            QuorumHasReleased());
   }
   // Such a target gets no allowance if it has hung in another upload.
   bool IsStalled(size_t target) const { return waiting(target) >= kShortWait && HoldsUp(target); }
@@ -134,6 +136,8 @@ class UploadRules {
     return IsLive(target) && targets_[target].oldest_lent < reclaimed_;
   }
   bool AnyKeeps() const;
+  // At the pace of the upload.
+  Duration TimeFor(size_t bytes) const;
   bool QuorumHasReleased() const;
 
   const QuorumRule rule_;

@@ -225,6 +225,13 @@ TEST_F(OneBufferTest, SlowReplicaStays) {
   EXPECT_EQ(ResultOf(2), absl::OkStatus());
 }
 
+TEST_F(OneBufferTest, ReplicaWithOverHalfOfASlowPaceStays) {
+  for (Disk& disk : disks_) disk.per_chunk = milliseconds(1'600);
+  disks_[2].per_chunk = milliseconds(2'500);
+  PutInTurn(/*reclaims=*/true);
+  EXPECT_EQ(ResultOf(2), absl::OkStatus());
+}
+
 TEST_F(OneBufferTest, NeededReplicaStays) {
   disks_[1].fault = Fault::kFails;
   disks_[2].per_chunk = seconds(3);
