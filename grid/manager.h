@@ -174,6 +174,7 @@ class Manager final : public Registrar {
   absl::Status RegisterStream(StreamSpec spec, StreamFunction function) override;
   absl::Status RegisterStream(StreamSpec spec, StreamCoroutine function) override;
   absl::Status RegisterStream(StreamSpec spec, StreamStarter function) override;
+  absl::Status RegisterAll(absl::FunctionRef<absl::Status(Registrar&)> add) override;
 
  private:
   friend struct internal::CoreAccess;

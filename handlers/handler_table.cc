@@ -115,20 +115,37 @@ absl::Status HandlerTable::AddEntries(HandlerEntry entry, std::vector<std::strin
     entry.subroute = std::move(subroute);
     if (absl::Status valid = Validate(entry, dictionaries_); !valid.ok()) return valid;
     added.push_back(std::make_shared<Slot>(entry));
-    added.back()->id = entry.id.Named(added.back()->name);
   }
+  return Insert(added);
+}
 
+absl::Status HandlerTable::RegisterAll(absl::FunctionRef<absl::Status(Registrar&)> add) {
+  const auto staged = std::make_unique<HandlerTable>();
+  staged->set_dictionaries(dictionaries_);
+  if (absl::Status status = add(*staged); !status.ok()) return status;
+  std::vector<std::shared_ptr<Slot>> added;
+  for (const HandlerEntry* const entry : staged->All())
+    added.push_back(std::make_shared<Slot>(*entry));
+  return Insert(added);
+}
+
+absl::Status HandlerTable::Insert(const std::vector<std::shared_ptr<Slot>>& added) {
   std::unique_lock lock(mutex_);
   for (const auto& one : added) {
-    if (FindOn(one->id.value(), one->subroute) != nullptr) {
-      return absl::AlreadyExistsError(absl::StrCat(one->Describe(), " is registered already"));
+    if (const HandlerEntry* const other = FindOn(one->id.value(), one->subroute)) {
+      std::string text = absl::StrCat(one->Describe(), " is registered already");
+      if (!other->name.empty() && other->name != one->name) {
+        absl::StrAppend(&text, ", as ", absl::Utf8SafeCHexEscape(other->name),
+                        ": give one of them another id");
+      }
+      return absl::AlreadyExistsError(text);
     }
     if (ConflictsWithSharedLimits(*one)) {
       return absl::InvalidArgumentError(absl::StrCat(
           one->Describe(), ": another handler has set different limits for the whole subroute"));
     }
   }
-  for (auto& one : added) {
+  for (const auto& one : added) {
     const uint16_t id = one->id.value();
     one->self = one;
     one->use = one->linked = {new Unused, [slot = one.get()](Unused* unused) {
@@ -253,6 +270,14 @@ std::vector<const HandlerEntry*> HandlerTable::FindByName(std::string_view name,
     if (entry != nullptr && entry->name == name) named.push_back(entry);
   }
   return named;
+}
+
+std::vector<std::string> HandlerTable::Names() const {
+  std::vector<std::string> names;
+  std::shared_lock lock(mutex_);
+  names.reserve(ids_by_name_.size());
+  for (const auto& [name, ids] : ids_by_name_) names.push_back(name);
+  return names;
 }
 
 std::vector<const HandlerEntry*> HandlerTable::All() const {

@@ -79,6 +79,7 @@ class HandlerTable final : public Registrar {
   absl::Status RegisterStream(StreamSpec spec, StreamFunction function) override;
   absl::Status RegisterStream(StreamSpec spec, StreamCoroutine function) override;
   absl::Status RegisterStream(StreamSpec spec, StreamStarter function) override;
+  absl::Status RegisterAll(absl::FunctionRef<absl::Status(Registrar&)> add) override;
 
   // The handler of a message; nullptr when there is none. `subroute`: the 32 bytes of the message's
   // trailer, or nullptr. With a subroute the 32 bytes alone decide. Any thread.
@@ -90,6 +91,8 @@ class HandlerTable final : public Registrar {
   // The handlers of that name on the subroute. Any thread.
   std::vector<const HandlerEntry*> FindByName(std::string_view name,
                                               std::string_view subroute) const;
+  // The names of all handlers. Any thread.
+  std::vector<std::string> Names() const;
   // In the order of their registration. Any thread.
   std::vector<const HandlerEntry*> All() const;
   // Destroys the functions, and with them what they own. None may run, now or later.
@@ -114,7 +117,7 @@ class HandlerTable final : public Registrar {
   using Page = std::array<std::atomic<const HandlerEntry*>, 256>;
 
   struct Slot : HandlerEntry {
-    explicit Slot(const HandlerEntry& entry) : HandlerEntry(entry) {}
+    explicit Slot(const HandlerEntry& entry) : HandlerEntry(entry) { id = id.Named(name); }
 
     // With a subroute. Lists are read without a lock, so an unlinked slot keeps its `next`.
     SubrouteId key;
@@ -138,6 +141,7 @@ class HandlerTable final : public Registrar {
   template <typename Spec>
   absl::Status Add(Spec spec, RunOn run_on, decltype(HandlerEntry::function) function);
   absl::Status AddEntries(HandlerEntry entry, std::vector<std::string> subroutes);
+  absl::Status Insert(const std::vector<std::shared_ptr<Slot>>& added);
   // With mutex_ held.
   bool ConflictsWithSharedLimits(const HandlerEntry& entry) const;
   Page& PageOf(uint16_t id);

@@ -18,6 +18,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "handlers/compression.h"
@@ -74,6 +75,7 @@ struct HandlerTypes {
   bool messagepack = false;  // all of them travel so
   // For the library: their fields. Null: opaque bytes.
   const internal::SchemaSources* schemas = nullptr;
+  bool one_response = false;  // a stream whose handler only reads, and then sends its result
 };
 
 // Bounds the calls of a handler, from all peers together. Each subroute has limits of its own.
@@ -147,6 +149,12 @@ class Registrar {
   virtual absl::Status RegisterStream(StreamSpec spec, StreamFunction function) = 0;
   virtual absl::Status RegisterStream(StreamSpec spec, StreamCoroutine function) = 0;
   virtual absl::Status RegisterStream(StreamSpec spec, StreamStarter function) = 0;
+
+  // Registers all handlers that `add` gives to its argument, or none after an error. `add` may be called
+  // twice. The default registers them one by one, and so stops at the first error.
+  virtual absl::Status RegisterAll(absl::FunctionRef<absl::Status(Registrar&)> add) {
+    return add(*this);
+  }
 };
 
 }  // namespace grid

@@ -71,6 +71,9 @@ struct RequestOptions {
   // the error came from. It is empty if a group has tried no peer. It must live until then. All and
   // Quorum ignore this option, because their results name the peers.
   std::string* answered_by = nullptr;
+  // Without wait_for_ready: how long a call is repeated while no peer is connected, or all refuse it
+  // because they stop. It then fails with kUnavailable and the reason. 0: it is not; see also Client.
+  std::chrono::milliseconds connect_timeout{0};
 
   CallMeta meta() const { return {trace, metadata, trace_state}; }
 };
@@ -105,6 +108,8 @@ struct StreamOptions {
   // Ends the stream with kDeadlineExceeded once the caller's reads have waited this long in total, also
   // for the connection. Each message or fragment from the peer restarts it. 0: none; at most 49 days.
   std::chrono::milliseconds idle_timeout{0};
+  // Without wait_for_ready: how long the stream waits for a connection. It then ends with kUnavailable.
+  std::chrono::milliseconds connect_timeout{0};
 
   CallMeta meta() const { return {trace, metadata, trace_state}; }
 };

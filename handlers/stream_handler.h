@@ -60,6 +60,7 @@ struct OpenOptions {
   ParentCall parent = {};
   std::string* answered_by = nullptr;
   std::chrono::milliseconds idle_timeout{0};  // for the handler's next message; 0: none
+  std::chrono::milliseconds connect_timeout{0};
 };
 
 template <typename Payload, typename Req, typename Resp>
@@ -126,6 +127,7 @@ class StreamHandler {
                     .subroutes = std::move(options.subroutes),
                     .types = internal::TypesOf<Payload, Req, Resp>(),
                     .limits = options.limits};
+    spec.types.one_response = requires { requires Function::kRespondsOnce; };
     if constexpr (std::is_same_v<Result, absl::Status>) {
       return registrar.RegisterStream(
           std::move(spec), StreamFunction([function = std::move(function), limits = limits_](
@@ -216,7 +218,8 @@ class StreamHandler {
             .deadline = options.deadline,
             .parent = options.parent,
             .answered_by = options.answered_by,
-            .idle_timeout = options.idle_timeout};
+            .idle_timeout = options.idle_timeout,
+            .connect_timeout = options.connect_timeout};
   }
 
   template <typename Function>

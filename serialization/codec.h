@@ -40,6 +40,8 @@ struct DecodeLimits {
 // A type without a codec of its own is sent as MessagePack; see serialization/messagepack.h.
 template <typename T>
 struct Codec;
+template <typename T>
+struct MessagePackCodec;
 
 // What typed handlers demand of the types that they carry.
 //
@@ -91,6 +93,28 @@ inline thread_local size_t last_encoded_size = 0;
 
 // For a catch block: the error for the current exception.
 [[gnu::cold]] absl::Status CodecThrew();
+
+template <typename T>
+inline constexpr bool kHasOwnCodec = !std::is_base_of_v<MessagePackCodec<T>, Codec<T>>;
+
+// `function` has the name of the type.
+[[noreturn, gnu::cold]] void AbortForMissedConversion(const char* function);
+
+template <typename T>
+[[gnu::cold, gnu::visibility("hidden")]] bool CheckSameConversion(bool by_fields) {
+  static const bool first = by_fields;
+  if (first != by_fields) AbortForMissedConversion(__PRETTY_FUNCTION__);
+  return true;
+}
+template <typename T, bool kByFields>
+[[gnu::visibility("hidden")]] inline const bool kNoted = CheckSameConversion<T>(kByFields);
+
+// Ends the program at its start if one file sends the fields of an aggregate by reflection, and another has
+// a conversion for it. The linker would keep either for both.
+template <typename T, bool kByFields>
+[[gnu::always_inline]] inline void NoteConversion() {
+  if constexpr (std::is_class_v<T> && std::is_aggregate_v<T>) (void)&kNoted<T, kByFields>;
+}
 }  // namespace internal
 
 // How many bytes to reserve for `value`: the bound that its codec gives, or a guess.
@@ -119,6 +143,7 @@ concept DecodableValue = !std::is_pointer_v<T> && Encodable<T>;
 // Appends `value` to `out`, which is grown once where the size is known.
 template <typename T, internal::OutputOf<T> Out>
 absl::Status Encode(const T& value, Out& out) try {
+  if constexpr (internal::kHasOwnCodec<T>) internal::NoteConversion<T, false>();
   const size_t before = out.size();
   if (const size_t hint = SizeHint(value); hint > 0) out.Reserve(before + hint);
   absl::Status status = Codec<T>::Encode(value, out);
@@ -131,6 +156,7 @@ absl::Status Encode(const T& value, Out& out) try {
 // Sets `value`, which must be in its default state.
 template <internal::DecodableValue T>
 absl::Status Decode(BytesView bytes, T& value, const DecodeLimits& limits = {}) try {
+  if constexpr (internal::kHasOwnCodec<T>) internal::NoteConversion<T, false>();
   return Codec<T>::Decode(bytes, value, limits);
 } catch (...) {
   return internal::CodecThrew();

@@ -93,8 +93,12 @@ struct MessagePackCodec {
 
 template <typename T>
 struct Codec : MessagePackCodec<T> {
-  // For a type that can't be sent, the compile error says what to do.
-  static_assert(internal::CheckedTypes<T>::size() == 1);
+  // For a type that can't be sent, the compile error says what to do. The check is in the exception
+  // specification, so that kHasOwnCodec can be asked about any type.
+  static absl::Status Encode(const T& value,
+                             Buffer& out) noexcept(internal::CheckedTypes<T>::size() == 0) {
+    return MessagePackCodec<T>::Encode(value, out);
+  }
 };
 
 }  // namespace grid

@@ -180,12 +180,13 @@ void WithRequest(Letter& letter, const MessageType<Req, Resp>& type, Handle hand
     const absl::Status read = Decode(body, *request, type.limits());
     read.ok() ? handle(*request) : letter.reply.Refuse(UnreadableError(type.name(), read));
   } else {
-    const absl::StatusOr<Req> request = letter.Read(type);
+    absl::StatusOr<Req> request = letter.Read(type);
     request.ok() ? handle(*request) : letter.reply.Refuse(request.status());
   }
 }
 
-// Reads the message, and calls `function`, which is given the Reply, or returns the response.
+// Reads the message, and calls `function`, which is given the Reply, or returns the response. The request
+// is no const object, because an ActorOf moves its fields.
 template <typename Req, typename Resp, typename Function>
 Actor::Behaviour BehaviourOf(const MessageType<Req, Resp>& type, Function function) {
   constexpr bool kReplies = std::is_invocable_v<Function&, const Req&, Reply<Resp>, ActorContext&>;
@@ -208,14 +209,14 @@ Actor::Behaviour BehaviourOf(const MessageType<Req, Resp>& type, Function functi
   } else if constexpr (kIsAwaitable<Result>) {
     return Actor::CoroutineBehaviour(
         [type, function](Letter& letter, ActorContext& context) mutable -> asio::awaitable<void> {
-          const absl::StatusOr<Req> request = letter.Read(type);
+          absl::StatusOr<Req> request = letter.Read(type);
           if (!request.ok()) {
             letter.reply.Refuse(request.status());
           } else if constexpr (kReplies) {
             Reply<Resp> reply(std::move(letter.reply), type.name());
-            co_await function(*request, std::move(reply), context);
+            co_await function(std::as_const(*request), std::move(reply), context);
           } else {
-            auto returned = co_await function(*request, context);
+            auto returned = co_await function(std::as_const(*request), context);
             letter.Answer(type, std::move(returned));
           }
         });

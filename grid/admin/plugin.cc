@@ -323,6 +323,29 @@ class PluginLoader final : public Registrar {
     return Collect(std::move(spec), function);
   }
 
+  absl::Status RegisterAll(absl::FunctionRef<absl::Status(Registrar&)> add) override {
+    const std::unique_ptr<HandlerTable> trial = EmptyTable();
+    if (absl::Status status = add(*trial); !status.ok()) return status;
+    for (const HandlerEntry* const entry : trial->All()) {
+      if (IsTaken(Key(entry->id.value(), entry->subroute))) return TakenError(entry->id);
+    }
+    return add(*this);
+  }
+
+  std::unique_ptr<HandlerTable> EmptyTable() const {
+    auto table = std::make_unique<HandlerTable>();
+    if (const auto& codec = core_.context().codec; codec.ok())
+      table->set_dictionaries((*codec)->dictionaries());
+    return table;
+  }
+
+  static absl::Status TakenError(HandlerId id) {
+    return absl::AlreadyExistsError(
+        absl::StrCat("handler ", id.value(),
+                     " is registered already; a plugin's new version must host its kinds before "
+                     "it repeats handlers"));
+  }
+
   bool IsTaken(const Key& key) const {
     if (own_handlers_.contains(key)) return true;
     const auto owner = owners_.find(key);
@@ -353,11 +376,7 @@ class PluginLoader final : public Registrar {
     std::vector<std::string> subroutes = spec.subroutes;
     if (subroutes.empty() || !spec.subroute.empty()) subroutes.push_back(spec.subroute);
     for (const std::string& subroute : subroutes) {
-      if (!IsTaken(Key(spec.id.value(), subroute))) continue;
-      return absl::AlreadyExistsError(
-          absl::StrCat("handler ", spec.id.value(),
-                       " is registered already; a plugin's new version must host its kinds before "
-                       "it repeats handlers"));
+      if (IsTaken(Key(spec.id.value(), subroute))) return TakenError(spec.id);
     }
     // A plugin without versions may call its handlers while it is loaded into a running node. The others
     // get the errors of a registration from an empty table.
@@ -365,10 +384,7 @@ class PluginLoader final : public Registrar {
         core_.IsRunning() && absl::c_all_of(added_.kinds.kinds(), [](const auto& entry) {
           return entry.second.version == 0;
         });
-    HandlerTable empty;
-    if (const auto& codec = core_.context().codec; codec.ok())
-      empty.set_dictionaries((*codec)->dictionaries());
-    if (absl::Status added = AddTo(at_once ? table_ : empty, spec, function); !added.ok())
+    if (absl::Status added = AddTo(at_once ? table_ : *EmptyTable(), spec, function); !added.ok())
       return added;
     spec.subroutes.clear();
     // The id only refers to its name.

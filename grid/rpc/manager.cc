@@ -169,6 +169,10 @@ std::vector<StuckHandlers> Manager::Stuck() const {
   return routes;
 }
 
+absl::Status Manager::RegisterAll(absl::FunctionRef<absl::Status(Registrar&)> add) {
+  if (core_->Inherited()) return InheritedError();
+  return internal::UnlessDiverted(core_->context().handlers).RegisterAll(add);
+}
 absl::Status Manager::RegisterSingle(SingleSpec spec, SingleFunction function) {
   return RegisterSingleIn(*core_, std::move(spec), std::move(function));
 }

@@ -178,8 +178,9 @@ template <typename T>
 template <typename T>
 [[gnu::cold]] Schema MakeSchema() {
   Schema schema;
-  if constexpr (std::is_same_v<T, NoPayload>) {
+  if constexpr (std::is_same_v<T, NoPayload> || std::is_same_v<T, Attachment>) {
     schema.format = Schema::Format::kNoPayload;
+    schema.attachment = kHasAttachment<T>;
   } else if constexpr (kHasAttachment<T>) {
     schema = MakeSchema<decltype(T::value)>();
     schema.attachment = true;

@@ -10,9 +10,17 @@ namespace grid::internal {
 // `signature`: that of TypeName, as g++ or clang++ writes it.
 std::string TypeNameIn(std::string_view signature);
 
+// Specialised with a function Get for types that the library generates.
+template <typename T>
+struct ShownName {};
+
 template <typename T>
 std::string TypeName() {
-  return TypeNameIn(__PRETTY_FUNCTION__);
+  if constexpr (requires { ShownName<T>::Get(); }) {
+    return ShownName<T>::Get();
+  } else {
+    return TypeNameIn(__PRETTY_FUNCTION__);
+  }
 }
 
 }  // namespace grid::internal

@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <any>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/use_future.hpp>
@@ -80,8 +81,11 @@ struct MemoryDisk final : Disk {
 namespace other {
 struct Disk {
   virtual ~Disk() = default;
-  virtual uint64_t Write(const Bytes& data, bool sync, uint64_t offset, std::string path) = 0;
+  virtual uint64_t Write(const Bytes& data, std::optional<bool> sync, uint64_t offset,
+                         std::string path) = 0;
   virtual absl::StatusOr<Info> Stat(const std::string& name) = 0;
+  virtual absl::StatusOr<int> Sum(std::optional<std::vector<int>> numbers) = 0;
+  virtual absl::Status Remove(std::optional<std::string> path) = 0;
   virtual absl::Status Format() = 0;
   virtual absl::Status Wipe() = 0;
 };
@@ -134,10 +138,16 @@ TEST_F(RemoteTest, CallOutlivesItsRemoteAndItsArguments) {
 
 TEST_F(RemoteTest, ParametersTravelByNameAndOnlyAnOptionalMayBeMissing) {
   const Remote<other::Disk> disk(pair_.peer);
-  EXPECT_EQ(disk.Write.Blocking({1, 2, 3}, true, 10, "a").value(), 13u);
+  EXPECT_EQ(disk.Write.Blocking({1, 2, 3}, std::nullopt, 10, "a").value(), 13u);
+  const absl::Status unknown = disk.Write.Blocking({}, false, 10, "a").status();
+  EXPECT_TRUE(absl::IsInvalidArgument(unknown));
+  EXPECT_THAT(unknown.ToString(), HasSubstr("sync"));
+  EXPECT_THAT(disk.Remove.Blocking(std::nullopt).ToString(),
+              HasSubstr(R"("path" is missing or nil)"));
+  EXPECT_EQ(disk.Sum.Blocking(std::nullopt).value(), 0);
   const absl::Status renamed = disk.Stat.Blocking("/d1").status();
   EXPECT_TRUE(absl::IsInvalidArgument(renamed));
-  EXPECT_THAT(std::string(renamed.message()), HasSubstr(R"(parameter "path" is missing)"));
+  EXPECT_THAT(std::string(renamed.message()), HasSubstr(R"(field "name")"));
   for (const std::string payload : {"", "\xc0", "\x80"}) {
     const auto call = [&](HandlerId id) {
       return pair_.peer.RequestBlocking(id, AsBytes(payload)).status();
@@ -170,12 +180,13 @@ struct Store {
   virtual ~Store() = default;
   virtual T Get(const T& key) = 0;
 };
+struct[[= Named{"Numbers"}]] NumberStore : Store<int> {};
 
 TEST(Method, IsNamedAfterTheClassThatDeclaresIt) {
   EXPECT_EQ(kMethod<^^Disk::Stat>.id().name(), "Disk.Stat");
   EXPECT_EQ(kMethod<^^Disk::Stat>.id().value(), internal::DerivedId("Disk.Stat"));
   EXPECT_EQ(kMethod<^^Disk::Ping>.id().name(), "Health.Ping");
-  EXPECT_EQ(kMethod<^^Store<int>::Get>.id().name(), "Store.Get");
+  EXPECT_EQ((kMethod<^^NumberStore::Get, NumberStore>.id().name()), "Numbers.Get");
 }
 
 // clang-format off
@@ -189,6 +200,18 @@ struct Constructs { virtual int Get(Id id) = 0; };
 struct ReturnsVoid { virtual asio::awaitable<void> Sync() = 0; };
 struct ReturnsReference { virtual const std::string& Name() = 0; };
 struct Operator { virtual int operator()(int level) = 0; };
+struct Defaults { virtual int Copy(std::optional<int> copies = 3) = 0; };
+struct Wide { virtual __int128_t Sum() = 0; };
+struct ReturnsAny { virtual std::any Find() = 0; };
+struct EarlyAttachment { virtual int Put(Attachment data, int offset) = 0; };
+struct EarlyContext { virtual int Get(RequestContext& context, int offset) = 0; };
+struct CopiesStream { virtual absl::Status List(Writer<int> out) = 0; };
+struct WritesAndReturns { virtual int List(Writer<int>& out) = 0; };
+struct WritesViews { virtual absl::Status List(Writer<std::string_view>& out) = 0; };
+struct Reserved { [[=MethodOptions{.id = 250}]] virtual int Get() = 0; };
+struct Queue { virtual int Write() = 0; };
+struct Replica { virtual int Scan() = 0; };
+struct Colliding : Queue, Replica {};
 // clang-format on
 
 consteval std::string MistakeInOnlyMethod(std::meta::info interface) {
@@ -211,6 +234,19 @@ TEST(Method, MistakesNameTheirFunction) {
   expect(std::define_static_string(MistakeInInterface(^^Operator)), "operator.* plain name");
   expect(std::define_static_string(MistakeInInterface(^^MemoryDisk)),
          "MemoryDisk.* no public pure");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^Defaults)),
+         "'copies' of 'Copy'.* default");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^Wide)), "'Sum'.* 128");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^ReturnsAny)), "'Find'.*any");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^EarlyAttachment)),
+         "'data' of 'Put'.* last");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^EarlyContext)), "'Get'.* last");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^CopiesStream)), "'List'.* reference");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^WritesAndReturns)), "'List'.*Status");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^WritesViews)), "'List'.* own");
+  expect(std::define_static_string(MistakeInOnlyMethod(^^Reserved)), "id of 'Get'");
+  expect(std::define_static_string(MistakeInInterface(^^Store<int>)), "'Get'.*Named");
+  expect(std::define_static_string(MistakeInInterface(^^Colliding)), "'Scan'.* id of 'Write'");
 }
 
 }  // namespace grid::remote_test

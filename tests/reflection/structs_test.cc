@@ -190,7 +190,31 @@ struct Shadows : plain::Part { int size; };
 struct List : std::vector<int> {};
 struct Overlaid { union { int a; float b; }; };
 struct Hidden { int shown, secret; private: MSGPACK_DEFINE_MAP(shown); };
+struct BehindHidden : Hidden { int more; };
+struct BehindMacro : Account { std::string path; };
+struct NamedBesideMacro { [[=Named{"size"}]] int bytes; MSGPACK_DEFINE_MAP(bytes); };
+struct Shape { virtual ~Shape() = default; int id = 0; MSGPACK_DEFINE_MAP(id); };
+struct Slices { std::unique_ptr<Shape> shape; };
+struct Login { std::string user, password; };
 // clang-format on
+
+}  // namespace grid::reflected_structs
+
+namespace msgpack {
+template <typename Stream>
+packer<Stream>& operator<<(packer<Stream>& out, const grid::reflected_structs::Login& login) {
+  return out.pack(login.user);
+}
+}  // namespace msgpack
+
+namespace grid::reflected_structs {
+
+TEST(ReflectedStruct, ConversionThatOneFileMissesEndsTheProgram) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  // Each call stands for a file that sees the other conversion.
+  EXPECT_DEATH(internal::CheckSameConversion<Celsius>(/*by_fields=*/true), "Celsius");
+  EXPECT_DEATH(internal::CheckSameConversion<plain::Part>(/*by_fields=*/false), "Part");
+}
 
 TEST(ReflectedStruct, MistakesNameTheirField) {
   const auto expect = [](const char* mistake, const char* text) {
@@ -205,6 +229,12 @@ TEST(ReflectedStruct, MistakesNameTheirField) {
   expect(std::define_static_string(internal::MistakeInStruct(^^Overlaid)), "Overlaid.* union");
   expect(std::define_static_string(internal::MistakeInStruct(^^Hidden)), "Hidden.* public");
   expect(std::define_static_string(internal::MistakeInStruct(^^NoPayload)), "has a Codec");
+  expect(std::define_static_string(internal::MistakeInStruct(^^BehindHidden)), "Hidden.* public");
+  expect(std::define_static_string(internal::MistakeInStruct(^^Slices)), "'shape'.* derived");
+  expect(std::define_static_string(internal::MistakeInStruct(^^Login)), "Login.* operator<<");
+  expect(std::define_static_string(internal::MistakeBesideMacro(^^BehindMacro)), "'path'.*Account");
+  expect(std::define_static_string(internal::MistakeBesideMacro(^^NamedBesideMacro)),
+         "'bytes'.*NVP");
 }
 
 }  // namespace grid::reflected_structs

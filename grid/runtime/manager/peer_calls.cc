@@ -15,6 +15,7 @@
 #include "grid/runtime/manager/connection_pin.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
+#include "grid/runtime/manager/start_call.h"
 #include "handlers/delivery.h"
 #include "handlers/internal/nested_call.h"
 #include "handlers/internal/reserved_ids.h"
@@ -360,9 +361,11 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   out.read_pieces = options.read_pieces;
   out.priority = options.priority;
   out.meta = KeptCallMeta(options.meta(), context_.pool.get());
-  const TimePoint until =
-      DeadlineOf(options, context_.clock->Now(), context_.options.timeouts.request);
+  const TimePoint now = context_.clock->Now();
+  TimePoint until = DeadlineOf(options, now, context_.options.timeouts.request);
   if (options.timeout.count() > 0 || options.deadline != TimePoint::max()) out.deadline = until;
+  const bool waits_briefly = !options.wait_for_ready && options.connect_timeout.count() > 0;
+  if (waits_briefly) until = EndOfConnectWait(now, options.connect_timeout, until);
   RegisterName(handler);
 
   auto end = std::make_shared<StreamEnd>(context_.pool, home_, context_.alarms, options.compression,
@@ -379,7 +382,7 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
     std::lock_guard lock(mutex_);
     link = Usable(reserved::Contains(handler));
     if (link == nullptr && !reserved::Contains(handler)) NoteDemand();
-    if (link == nullptr && !Waits(options.wait_for_ready)) none = NotConnected();
+    if (link == nullptr && !Waits(options.wait_for_ready || waits_briefly)) none = NotConnected();
   }
   const auto unsent = [&](const absl::Status& why) {
     CountUnsent(handler, subroute, why);
@@ -405,9 +408,12 @@ absl::StatusOr<Stream> Peer::OpenStream(HandlerId handler, const SubrouteId* sub
   }
   if (!is_self()) end->set_waits_for_connection();
   auto shared = std::shared_ptr<OpenTask>(std::move(open));
-  const auto run = [shared, self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> to) {
+  const auto run = [shared, waits_briefly,
+                    self = shared_from_this()](absl::StatusOr<std::shared_ptr<Link>> to) {
     if (to.ok()) return shared->Run(**to);
-    shared->Fail(*self, to.status());
+    const bool gave_up = waits_briefly && absl::IsDeadlineExceeded(to.status());
+    shared->Fail(*self,
+                 gave_up ? NotSent(absl::UnavailableError(to.status().message())) : to.status());
   };
   const auto moves_on = [has_group = !group.empty()](const absl::Status& why) {
     return has_group && (absl::IsUnavailable(why) || absl::IsNotFound(why));

@@ -53,6 +53,8 @@ RoutedRequest::RoutedRequest(std::shared_ptr<ManagerCore> core, std::unique_ptr<
                                   core_->context().options.timeouts.request),
            .parent = options.parent ? ParentCall(kParentOfAttempts) : ParentCall(),
            .attachment_into = IsNil(attachment_into_) ? options.attachment_into : MutableBytes()}),
+      connects_until_(EndOfConnectWait(core_->context().clock->Now(), options.connect_timeout,
+                                       options_.deadline)),
       route_(std::move(route)),
       completion_(std::move(completion)) {}
 
@@ -211,6 +213,10 @@ std::optional<Duration> RoutedRequest::PauseAfter(const absl::Status& failure, D
   if (waits_for_any_ && !reached_) {
     --rounds_.made;
     return std::min<Duration>(kConnectionPoll, left);
+  }
+  if (!reached_ && options_.deadline - left + connect_pause_ < connects_until_) {
+    --rounds_.made;
+    return std::exchange(connect_pause_, std::min<Duration>(2 * connect_pause_, kConnectionPoll));
   }
   if (!retry_.Permits(delivery)) return std::nullopt;
   return rounds_.Pause(retry_.attempts, retry_.back_off, left,

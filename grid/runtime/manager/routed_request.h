@@ -140,6 +140,7 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   // Gets a copy at the end. Nil if the attempts receive into it.
   const MutableBytes attachment_into_;
   RequestOptions options_;  // of one attempt
+  const TimePoint connects_until_;  // see RequestOptions::connect_timeout
   ParentWatch parent_;
 
   // An attempt never completes inside the function that starts or cancels it, so both are done with
@@ -151,6 +152,7 @@ class RoutedRequest final : public std::enable_shared_from_this<RoutedRequest> {
   bool finished_ ABSL_GUARDED_BY(mutex_) = false;
   Attempts in_flight_ ABSL_GUARDED_BY(mutex_);  // the oldest first
   RetryProgress rounds_ ABSL_GUARDED_BY(mutex_);
+  Duration connect_pause_ ABSL_GUARDED_BY(mutex_) = std::chrono::milliseconds(1);
   // An idempotent call has been repeated, and has waited for a connection without having been sent.
   bool repeated_ ABSL_GUARDED_BY(mutex_) = false;
   bool waited_ ABSL_GUARDED_BY(mutex_) = false;

@@ -22,8 +22,14 @@ absl::StatusOr<Stream> OpenStreamOn(Peer& peer, HandlerId handler, const Subrout
 // A completion that first passes the outcome to `observer`.
 ReplyHandler Observed(ReplyHandler completion, InterceptedCall::Observer observer);
 
+// Ends before the deadline, so that the caller gets the reason and no timeout.
+inline TimePoint EndOfConnectWait(TimePoint now, std::chrono::milliseconds wait,
+                                  TimePoint deadline) {
+  return std::min(DeadlineAfter(now, wait), now + (std::max(deadline, now) - now) / 10 * 9);
+}
+
 inline bool MayBeRepeated(HandlerId handler, const RequestOptions& options) {
-  return options.retry.attempts > 1 || handler.idempotent();
+  return options.retry.attempts > 1 || handler.idempotent() || options.connect_timeout.count() > 0;
 }
 
 // For StartRequestOn: a request that needs more than one plain attempt.

@@ -39,10 +39,11 @@ ALLOCATIONS = {
 INSTRUCTIONS = 5200
 BATCH = 256  # calls in each iteration of that benchmark
 
-# Of a call by reflection, over those of the same call with a macro and a SingleHandler. A small call takes 1.05,
-# and the rest allows for other processors.
-REFLECTION = 1.065
-REFLECTED_CALLS = {"a listing": 0, "a small call": 16, "an argument of 1 MiB": 1 << 20}
+# Of a call by reflection, over those of the same call with a macro and a definition.
+REFLECTION = 1.05
+# The loads of remote_bench in their order, each with its iterations.
+REFLECTED_LOADS = {"a listing": 220, "a small call": 5020, "an argument of 1 MiB": 220, "an attachment of 1 MiB": 220,
+                   "a stream's item": 5020, "an actor's call": 5020}
 
 Count = tuple[str, float, float]  # what was counted, the count per call, and the budget
 
@@ -64,10 +65,10 @@ def allocations(settings: running.Settings) -> Iterator[Count]:
         yield f"allocations, {case.load}", allocations_of(case, budget, settings), budget
 
 
-def remote_instructions(size: int, reflected: bool, settings: running.Settings) -> int:
-    name = f"Counted/bytes:{size}/reflected:{int(reflected)}"
+def remote_instructions(load: int, iterations: int, reflected: bool, settings: running.Settings) -> int:
+    name = f"Counted/load:{load}/reflected:{int(reflected)}"
     few, many = (counting.instructions_of(loads.micro("", "remote_bench", f"{name}/iterations:{count}"), settings)[0]
-                 for count in (20, 5020 if size == 16 else 220))
+                 for count in (20, iterations))
     return many - few
 
 
@@ -75,9 +76,9 @@ def instructions(settings: running.Settings) -> Iterator[Count]:
     few, many = (counting.instructions_of(loads.micro("", "session_bench", f"Counted/.*/iterations:{count}"),
                                           settings)[0] for count in (100, 200))
     yield "instructions, two sessions without I/O", (many - few) / (100 * BATCH), INSTRUCTIONS
-    for call, size in REFLECTED_CALLS.items():
-        yield (f"instructions with reflection over those without, {call}",
-               remote_instructions(size, True, settings) / remote_instructions(size, False, settings), REFLECTION)
+    for load, (name, iterations) in enumerate(REFLECTED_LOADS.items()):
+        reflected, plain = (remote_instructions(load, iterations, form, settings) for form in (True, False))
+        yield f"instructions with reflection over those without, {name}", reflected / plain, REFLECTION
 
 
 def main() -> int:

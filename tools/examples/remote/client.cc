@@ -2,17 +2,13 @@
 #include <iostream>
 
 #include "disk.h"
-#include "grid/manager.h"
+#include "grid/client.h"
 
 // [remote-client]
 absl::StatusOr<Info> Stat(const std::string& address, const std::string& path) {
-  grid::Manager client({.client = true});
-  absl::Status status = client.AddPeer(address);
-  if (status.ok()) status = client.Start();
-  if (!status.ok()) return status;
-
-  const grid::Remote<Disk> disk(client.Connection(address));
-  return disk.Stat.Blocking(path, {.wait_for_ready = true});  // or co_await disk.Stat(path)
+  const grid::Client client(address);
+  return grid::As<Disk>(client).Stat.Blocking(
+      path);  // or co_await grid::As<Disk>(client).Stat(path)
 }
 // [remote-client]
 

@@ -1,0 +1,62 @@
+#include "grid/actor/saved.h"
+
+#include <mutex>
+#include <stdexcept>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/container/flat_hash_set.h"
+
+namespace grid::internal {
+namespace {
+
+// The actors that have a Saved, each with its store.
+struct SavedStates {
+  static SavedStates& Get() {
+    static auto& states = *new SavedStates;
+    return states;
+  }
+
+  std::mutex mutex;
+  absl::flat_hash_set<std::pair<const ActorContext*, const StateStore*>> claimed;
+};
+
+}  // namespace
+
+asio::awaitable<StateStore::Loaded> SavedBytes::Load(ActorContext& context) {
+  if (store_ == nullptr) co_return absl::InvalidArgumentError("the store of a Saved is null");
+  Release();
+  {
+    SavedStates& states = SavedStates::Get();
+    const std::lock_guard lock(states.mutex);
+    if (states.claimed.emplace(&context, store_.get()).second) actor_ = &context;
+  }
+  if (actor_ == nullptr) {
+    co_return absl::FailedPreconditionError(
+        "this actor has another Saved in the same store, and each would overwrite the other: save "
+        "one struct with both values");
+  }
+  holder_.emplace(context.name(), context.epoch());
+  co_return co_await store_->Load(context.name(), context.epoch());
+}
+
+asio::awaitable<absl::Status> SavedBytes::Store(std::optional<std::string> state) {
+  if (std::exchange(storing_, true))
+    co_return absl::FailedPreconditionError("another Save of this state is in progress");
+  const absl::Cleanup done = [this] { storing_ = false; };
+  const auto& [name, epoch] = holder_.value();
+  if (!state.has_value()) co_return co_await store_->Erase(name, epoch);
+  co_return co_await store_->Save(name, epoch, *std::move(state));
+}
+
+void SavedBytes::ThrowNotLoaded() {
+  throw std::logic_error("the state is not loaded: call Saved::Load in OnStart");
+}
+
+void SavedBytes::Release() {
+  if (actor_ == nullptr) return;
+  SavedStates& states = SavedStates::Get();
+  const std::lock_guard lock(states.mutex);
+  states.claimed.erase({std::exchange(actor_, nullptr), store_.get()});
+}
+
+}  // namespace grid::internal
