@@ -79,7 +79,8 @@ struct CallRoute {
   // See CallAction. A client interceptor gets it only for actor messages. For other calls of the
   // library it is empty there, and `action` is the usual one of the handler.
   std::string_view target = {};
-  std::string_view message_type = {};  // of an actor message
+  // Of an actor message. For a query of a handler's schema, it is that handler's name.
+  std::string_view message_type = {};
 };
 
 namespace internal {

@@ -5,7 +5,7 @@
 
 The other end is bench_default or bench_grpc. Both libraries get and return bytes, and encode nothing,
 except grid in the mode typed.
-For the modes actor and publish, which only grid has, the other end is this program.
+For the modes actor, publish, class and handler, which only grid has, the other end is this program.
 """
 
 import argparse
@@ -16,18 +16,25 @@ import math
 import operator
 import signal
 import time
+import types
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol, TypedDict, TypeVar
 
 Result = TypeVar("Result")
 ECHO_ID, ECHO_BLOCK_ID, PUT_ID, DOWNLOAD_ID, UPLOAD_ID, GET_ID = 9, 11, 12, 17, 18, 19  # see bench/e2e/grid_default.cc
 # See bench/peers/grpc_client.h.
 ECHO_METHOD, PUT_METHOD, DOWNLOAD_METHOD, UPLOAD_METHOD = "/bench/Echo", "/bench/Put", "/bench/OneWay/", "/bench/Upload"
 MESSAGE_MODES = "actor", "publish"
+METHOD_MODES = "class", "handler"  # one function, called through its class or through a grid.Handler
+METHOD_ID = 300
 KIND, ACTOR, TOPIC = "bench/sink", "bench/sink/1", "bench/topic"
 ITEMS_PER_CLOCK_READ = 256
 BYTES_PER_CLOCK_READ = 1 << 20
+
+
+class Key(TypedDict):
+    key: str
 
 
 class Library(Protocol):
@@ -52,6 +59,13 @@ class Grid:
         self.message = self.grid.Handler[grid.Raw, int](name="take")
         self.client = self.grid.Client(f"https://{address}" if certificate else address, tls_ca=certificate)
         self.block: Any = attachment and getattr(self.grid, attachment)
+
+        class Blocks:
+            @grid.named("Put", id=METHOD_ID)
+            def Put(self, key: str, data: grid.Attachment) -> int:
+                raise NotImplementedError
+
+        self.interface: Any = Blocks
         if self.block:
             self.put = self.grid.Handler[self.block[int], int](PUT_ID)
             self.get = self.grid.Handler[int, self.block[int]](GET_ID)
@@ -67,6 +81,13 @@ class Grid:
 
     def blocking_put(self) -> Callable[[bytes], int]:
         return self.with_block(self.put, int)
+
+    def method_put(self, mode: str) -> Callable[[bytes], int]:
+        blocks, call, attached = self.grid.remote(self.interface, self.client), self.client.call, self.grid.Attached
+        handler = self.grid.Handler[attached[Key], int](METHOD_ID)
+        if mode == "class":
+            return lambda data: blocks.Put("key", data)
+        return lambda data: call(handler, attached({"key": "key"}, data))
 
     def with_block(self, handler: object, result_of: Callable[[Any], Result]) -> Callable[[bytes], Result]:
         return lambda data: result_of(self.client.call(handler, self.block(0, data)))
@@ -125,6 +146,7 @@ class Grid:
 
         node = self.grid.Node(local=self.address, members=[])
         node.host(KIND, Sink)
+        self.grid.serve(node, self.interface, types.SimpleNamespace(Put=lambda key, data: len(data)))
         node.handle(self.echo)(lambda request: request)
         if self.block:
             @functools.cache
@@ -243,8 +265,8 @@ def run_blocking(library: Library, mode: str, payload: bytes, meter: Meter) -> N
         while meter.count(1, len(typed(text)) == len(text)):
             pass
         return
-    if mode == "put":
-        put = library.blocking_put()
+    if mode in ("put", *METHOD_MODES):
+        put = library.method_put(mode) if mode != "put" and isinstance(library, Grid) else library.blocking_put()
         while meter.count(1, put(payload) == len(payload)):
             pass
         return
@@ -302,8 +324,8 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("role", choices=["run", "serve"])
     parser.add_argument("address")
     parser.add_argument("--library", choices=["grid", "grpcio"], default="grid")
-    parser.add_argument("--mode", choices=["echo", "typed", "put", "get", "oneway", "upload", *MESSAGE_MODES],
-                        default="echo")
+    parser.add_argument("--mode", choices=["echo", "typed", "put", "get", "oneway", "upload", *MESSAGE_MODES,
+                                           *METHOD_MODES], default="echo")
     parser.add_argument("--caller", choices=["blocking", "coroutine"], default="blocking")
     parser.add_argument("--attachment", choices=["Attached", "Shared"],
                         help="grid's class for the payload of a blocking echo, put or get")
@@ -314,7 +336,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--warm-up", type=seconds, default=0.5)
     parser.add_argument("--server-pid", help="ignored")
     options = parser.parse_args()
-    if options.mode in MESSAGE_MODES and (options.library, options.caller) != ("grid", "blocking"):
+    if options.mode in MESSAGE_MODES + METHOD_MODES and (options.library, options.caller) != ("grid", "blocking"):
         parser.error(f"--mode {options.mode} needs --library grid and --caller blocking")
     if options.tls and (options.library, options.role) != ("grid", "run"):
         parser.error("--tls needs run and --library grid")
@@ -346,7 +368,7 @@ def main() -> None:
     if options.role == "serve":
         library.serve(wait_for_stop)
         return
-    payload = b"x" * options.size if options.mode in ("put", "get") else encoded_string(options.size)
+    payload = b"x" * options.size if options.mode in ("put", "get", *METHOD_MODES) else encoded_string(options.size)
     meter = Meter(options.warm_up, options.duration)
     if options.caller == "blocking":
         run_blocking(library, options.mode, payload, meter)

@@ -117,13 +117,14 @@ std::optional<CallRoute> RouteOfOpenStream(const RequestContext& context) {
 }
 
 absl::StatusOr<OutcomeReport> InterceptInHandler(const RequestContext& context, CallAction action,
-                                                 std::string_view target) {
+                                                 std::string_view target,
+                                                 std::string_view message_type) {
   if (context.interceptors() == nullptr) return OutcomeReport();
   const OwnHandler* const own = FindOwn(context.handler(), context.subroute());
   const CallRoute::Kind kind = own != nullptr ? own->kind : CallRoute::Kind::kRequest;
   if (kind == CallRoute::Kind::kStream) context.set_target(target);
   InterceptedCall call(context.caller(),
-                       {kind, context.handler(), context.subroute(), action, target},
+                       {kind, context.handler(), context.subroute(), action, target, message_type},
                        context.meta());
   return context.interceptors()->Run(call);
 }

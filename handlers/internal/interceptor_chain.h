@@ -79,13 +79,15 @@ std::optional<CallRoute> RouteOfOpenStream(const RequestContext& context);
 // not intercept their calls, because these handlers do it themselves, with InterceptInHandler.
 bool IsInterceptedInHandler(HandlerId handler, std::string_view subroute);
 absl::StatusOr<OutcomeReport> InterceptInHandler(const RequestContext& context, CallAction action,
-                                                 std::string_view target = {});
+                                                 std::string_view target = {},
+                                                 std::string_view message_type = {});
 
 // InterceptInHandler around `serve`, which returns a status or a StatusOr.
 template <typename Serve>
 auto Intercepted(const RequestContext& context, CallAction action, std::string_view target,
-                 Serve serve) -> decltype(serve()) {
-  const absl::StatusOr<OutcomeReport> report = InterceptInHandler(context, action, target);
+                 Serve serve, std::string_view message_type = {}) -> decltype(serve()) {
+  const absl::StatusOr<OutcomeReport> report =
+      InterceptInHandler(context, action, target, message_type);
   if (!report.ok()) return report.status();
   auto result = serve();
   report->Send(StatusIn(result));

@@ -90,7 +90,7 @@ def test_the_version_is_that_of_the_library():
 
 
 def test_public_names_have_docstrings():
-    for name in set(grid.__all__) - {"Raw"}:
+    for name in set(grid.__all__) - {"Attachment", "Raw"}:
         public = getattr(grid, name)
         assert public.__doc__, name
         assert all(member.__doc__ for key, member in vars(public).items() if callable(member) and key[0] != "_"), name

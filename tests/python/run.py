@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Runs the tests of the Python package, which need the targets grid_python, gridnode, gridctl and
-example_http_inventory.
+"""Runs the tests of the Python package, which need the targets grid_python, gridnode, gridctl,
+example_http_inventory and example_store.
 
     /usr/bin/python3 tests/python/run.py build/release [PYTEST-ARGUMENT...]
 """

@@ -52,7 +52,13 @@ std::string EnvironmentName(const CLI::Option& option);
 
 // What a command that calls one handler takes.
 struct HandlerFlags {
+  // A derived id has its fingerprint, so that a misspelt name never runs another method.
+  HandlerId Id() const {
+    return !name.empty() && id == internal::DerivedId(name) ? HandlerId(id, name) : HandlerId(id);
+  }
+
   int id = 0;
+  bool unlisted = false;  // the id was derived, because the node lists no handlers
   std::string name;      // given instead of the id; see ResolveHandler
   std::string subroute;  // empty: none
   bool compress = false;

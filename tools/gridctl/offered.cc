@@ -35,7 +35,7 @@ std::string OfferedText(const OfferedHandlers& offered) {
         {admin::HandlerTitle({.handler = of.handler, .subroute = of.subroute, .name = of.name}),
          of.on_worker ? "worker" : "I/O thread",
          absl::StrCat(of.request, of.input.empty() ? "" : ", stream of ", of.input, " -> ",
-                      of.stream ? "stream of " : "", of.response)});
+                      of.stream && !of.one_response ? "stream of " : "", of.response)});
   }
   return admin::TextTable(table) +
          (offered.more > 0 ? absl::StrCat("and ", offered.more, " more\n") : "");
@@ -73,6 +73,13 @@ int PrintOffered(Client& client, const ClientFlags& flags, bool as_json) {
 absl::Status ResolveHandler(Client& client, const ClientFlags& flags, HandlerFlags* handler) {
   if (handler->name.empty()) return absl::OkStatus();
   const absl::StatusOr<OfferedHandlers> offered = AskOffered(client, flags);
+  const bool withheld =
+      absl::IsUnimplemented(offered.status()) || absl::IsPermissionDenied(offered.status());
+  if (withheld && handler->name.contains('.')) {
+    handler->id = internal::DerivedId(handler->name);
+    handler->unlisted = true;
+    return absl::OkStatus();
+  }
   if (absl::IsUnimplemented(offered.status())) {
     return absl::InvalidArgumentError(flags.remote +
                                       " does not list its handlers: give the handler's id");
@@ -99,9 +106,11 @@ absl::StatusOr<TypedPayloads> AskPayloads(Client& client, const ClientFlags& fla
                                           const HandlerFlags& handler, const SchemaFlags& schema) {
   // Nodes of version 1, which need --member, log a call to an unknown handler as an error.
   if (flags.member && !schema.canonical && !schema.print) return TypedPayloads(schema);
+  SchemaFlags of_method = schema;
+  of_method.typed |= handler.unlisted && !schema.raw;
   return TypedPayloads::Ask(
       client.peer(), {.handler = static_cast<uint16_t>(handler.id), .subroute = handler.subroute},
-      schema, admin::DurationOr(flags.timeout_text, kDefaultTimeout));
+      of_method, admin::DurationOr(flags.timeout_text, kDefaultTimeout));
 }
 
 }  // namespace grid::tools

@@ -21,10 +21,11 @@ OfferedHandler OfferOf(const HandlerEntry& entry) {
           .input = entry.in_capacity > 0 ? named(entry.types.input) : "",
           .response = named(entry.types.response),
           .messagepack = entry.types.messagepack,
-          .name = entry.name};
+          .name = entry.name,
+          .one_response = entry.types.one_response};
 }
 
-OfferedHandlers OfferAll(const HandlerTable& table) {
+OfferedHandlers OfferAll(const HandlerTable& table, const KindTable* kinds) {
   std::vector<HandlerTable::Shared> all = table.ShareAll();
   std::sort(all.begin(), all.end(), [](const auto& a, const auto& b) {
     return a->id == b->id ? a->subroute < b->subroute : a->id.value() < b->id.value();
@@ -32,11 +33,17 @@ OfferedHandlers OfferAll(const HandlerTable& table) {
   const size_t listed = std::min(all.size(), kMostOffered);
   OfferedHandlers offered{.more = all.size() - listed};
   for (size_t i = 0; i < listed; ++i) offered.handlers.push_back(OfferOf(*all[i]));
+  if (kinds == nullptr) return offered;
+  for (const auto& [path, kind] : kinds->kinds()) {
+    for (const DeclaredMessage& message : kind.messages) {
+      if (offered.messages.size() < kMostOffered)
+        offered.messages.push_back({path, std::string(message.name())});
+    }
+  }
   return offered;
 }
 
-OfferedHandlers OfferHandler(const HandlerTable& table, const SignatureQuery& query) {
-  const HandlerTable::Shared entry = table.Share(query.handler, query.subroute);
+OfferedHandlers OfferHandler(const HandlerEntry* entry) {
   if (entry == nullptr) return {};
   return {.handlers = {OfferOf(*entry)}, .signature = SignatureOf(*entry)};
 }
@@ -57,12 +64,16 @@ absl::Status ServeOfferedHandlers(Manager& manager,
         const bool of_handler = query.actor.empty() && query.handler != 0;
         const std::string target =
             of_handler ? absl::StrCat(query.handler, "/", query.subroute) : "";
-        return Intercepted(
-            context, CallAction::kStatus, target, [&]() -> absl::StatusOr<OfferedHandlers> {
-              if (!query.actor.empty()) return OfferMessage(kinds ? kinds().get() : nullptr, query);
-              const HandlerTable& table = CoreAccess::Of(manager)->context().handlers;
-              return of_handler ? OfferHandler(table, query) : OfferAll(table);
-            });
+        const HandlerTable& table = CoreAccess::Of(manager)->context().handlers;
+        const auto entry = of_handler ? table.Share(query.handler, query.subroute) : nullptr;
+        const auto offer = [&]() -> absl::StatusOr<OfferedHandlers> {
+          if (of_handler) return OfferHandler(entry.get());
+          const std::shared_ptr<const KindTable> hosted = kinds ? kinds() : nullptr;
+          if (query.actor.empty()) return OfferAll(table, hosted.get());
+          return OfferMessage(hosted.get(), query);
+        };
+        return Intercepted(context, CallAction::kStatus, target, offer,
+                           entry != nullptr ? entry->id.name() : "");
       });
 }
 

@@ -30,14 +30,21 @@ struct OfferedHandler {
   std::string request = {}, input = {}, response = {};
   bool messagepack = false;
   std::string name = {};
+  bool one_response = false;
   MSGPACK_DEFINE_MAP(handler, subroute, stream, on_worker, request, input, response, messagepack,
-                     name);
+                     name, one_response);
+};
+// A type of message that a kind has declared.
+struct OfferedMessage {
+  std::string kind = {}, name = {};
+  MSGPACK_DEFINE_MAP(kind, name);
 };
 struct OfferedHandlers {
   std::vector<OfferedHandler> handlers = {};  // by id, then subroute: the first 10,000
   uint64_t more = 0;
   std::optional<Signature> signature = {};  // of what a SignatureQuery names, if the node has that
-  MSGPACK_DEFINE_MAP(handlers, more, signature);
+  std::vector<OfferedMessage> messages = {};  // beside the list: the first 10,000
+  MSGPACK_DEFINE_MAP(handlers, more, signature, messages);
 };
 
 // Asks for one handler instead of the list, or for one type of message.

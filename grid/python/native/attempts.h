@@ -49,7 +49,8 @@ class Attempts : public std::enable_shared_from_this<Attempts> {
     return {chosen_.member().host, tried ? static_cast<int64_t>(connection_) : -1};
   }
 
-  // A `query` is a look-up: it has no subroute, and ends the attempt only if it fails.
+  // A `query` is a look-up: it has no subroute, and ends the attempt only if it fails. A server that withholds
+  // its listing may still be called by a derived id.
   template <typename Reply>
   void Request(HandlerId id, PayloadRef payload, const RequestOptions& options, bool query,
                Reply reply) {
@@ -57,7 +58,10 @@ class Attempts : public std::enable_shared_from_this<Attempts> {
     timeout_ = std::min<Duration>(options.deadline - begun_, context().options.timeouts.request);
     auto done = [self = shared_from_this(), query,
                  reply = std::move(reply)](absl::StatusOr<Buffer> response) mutable {
-      if (!query || !response.ok()) self->Report(response.status());
+      const absl::Status& status = response.status();
+      const bool goes_on =
+          status.ok() || absl::IsPermissionDenied(status) || absl::IsUnimplemented(status);
+      if (!query || !goes_on) self->Report(status);
       reply(std::move(response));
     };
     const internal::ConnectionPin pin(connection_);

@@ -44,6 +44,23 @@ inline void Read(PyObject* object, Label label, OwnedMeta& out) {
   out.trace_state.erase(0, kParentBytes);
 }
 
+// In Python a handler is an id, or the name of a method, whose id is derived and has its fingerprint.
+struct HandlerRef {
+  HandlerId id{0};
+};
+
+inline void Read(PyObject* object, Label label, HandlerRef& out) {
+  if (PyUnicode_Check(object)) {
+    std::string method;
+    Read(object, label, method);
+    out.id = HandlerId(internal::DerivedId(method), method);
+  } else {
+    int number = 0;
+    Read(object, label, number);
+    out.id = HandlerId(number);
+  }
+}
+
 // The parent of a call (handlers/parent_call.h).
 struct CallControl {
   Inheritance ForNestedCall() const {

@@ -1,6 +1,7 @@
 // The caller's end of requests and streams.
 #include "grid/python/native/buffered_stream.h"
 
+#include "grid/client.h"
 #include "grid/python/native/attempts.h"
 #include "grid/python/native/owned_node.h"
 
@@ -17,6 +18,8 @@ DestinationHandle NewDestination(const NodeHandle& node, const std::string& host
   return subroute.empty() ? DestinationOf(connection)
                           : DestinationOf(connection.Subroute(subroute));
 }
+
+int64_t DerivedIdOf(const std::string& method) { return internal::DerivedId(method); }
 
 using ServersHandle = std::shared_ptr<internal::PeerSet>;
 using AttemptsHandle = std::shared_ptr<Attempts>;
@@ -53,19 +56,23 @@ auto ReplyInto(ReplyTo reply, const Lent& into, const CallControl& control,
   };
 }
 
-template <typename To, bool kIsQuery = false>
-CancelHandle Request(ReplyTo reply, const To& to, int id, const Body& request, Deadline deadline,
-                     OwnedMeta meta, const std::optional<Lent>& into) {
+// kWaits: for a connection, as a Client does. kQuery: see Attempts::Request.
+enum class Sending { kAtOnce, kWaits, kQuery };
+
+template <typename To, Sending kHow = Sending::kAtOnce>
+CancelHandle Request(ReplyTo reply, const To& to, HandlerRef handler, const Body& request,
+                     Deadline deadline, OwnedMeta meta, const std::optional<Lent>& into) {
   const CallControl control{deadline, std::move(meta)};
   RequestOptions options = control.Options();
+  if (kHow == Sending::kWaits) options.connect_timeout = Client::kConnectTimeout;
   const auto send = [&](auto completion) {
     Buffer whole = request.has_attachment() ? request.Whole(control.Canceller()) : Buffer();
     const PayloadRef payload =
         whole.is_nil() ? PayloadRef(request.payload.view()) : std::move(whole);
     if constexpr (std::is_same_v<To, AttemptsHandle>) {
-      to->Request(HandlerId{id}, payload, options, kIsQuery, std::move(completion));
+      to->Request(handler.id, payload, options, kHow == Sending::kQuery, std::move(completion));
     } else {
-      to->first->StartRequest(HandlerId{id}, payload, options, ReplyHandler(std::move(completion)));
+      to->first->StartRequest(handler.id, payload, options, ReplyHandler(std::move(completion)));
     }
   };
   into.has_value() ? send(ReplyInto(std::move(reply), *into, control, options))
@@ -77,14 +84,14 @@ Attempts& StreamerOf(const AttemptsHandle& to) { return *to; }
 const Streamer& StreamerOf(const DestinationHandle& to) { return *to->second; }
 
 template <typename To>
-void OpenStream(ReplyTo reply, const To& to, int id, const Borrowed& request, bool has_input,
-                Deadline deadline, const OwnedMeta& meta) {
+void OpenStream(ReplyTo reply, const To& to, HandlerRef handler, const Borrowed& request,
+                bool has_input, Deadline deadline, const OwnedMeta& meta) {
   const StreamOptions options{.has_input = has_input,
                               .trace = meta.trace,
                               .metadata = meta.metadata,
                               .trace_state = meta.trace_state,
                               .deadline = deadline};
-  auto end = StreamerOf(to).OpenStream(HandlerId{id}, request.view(), options);
+  auto end = StreamerOf(to).OpenStream(handler.id, request.view(), options);
   end.ok() ? reply(std::make_shared<BufferedStream>(*std::move(end))) : reply(end.status());
 }
 
@@ -115,12 +122,14 @@ bool ExportOpen(const char* name) {
 
 [[maybe_unused]] const bool kCallExports[] = {
     Export<NewDestination>("new_destination", "node", "host", "subroute"),
+    Export<DerivedIdOf>("derived_id", "method"),
     Export<NewServers>("new_servers", "node"),
     Export<NewAttempts>("new_attempts", "servers", "subroute", "stream"),
     Export<NextAttempt>("next_attempt", "attempts", "missing"),
     ExportRequest<Request<DestinationHandle>>("request"),
+    ExportRequest<Request<DestinationHandle, Sending::kWaits>>("request_when_connected"),
     ExportRequest<Request<AttemptsHandle>>("attempt_request"),
-    ExportRequest<Request<AttemptsHandle, true>>("attempt_query"),
+    ExportRequest<Request<AttemptsHandle, Sending::kQuery>>("attempt_query"),
     ExportOpen<OpenStream<DestinationHandle>>("open_stream"),
     ExportOpen<OpenStream<AttemptsHandle>>("attempt_stream"),
     Export<TryWriteMessage>("try_write", "stream", "value"),

@@ -91,10 +91,10 @@ void CollectResults(const std::shared_ptr<PeerResults<AnyMessage>>& pending, ByS
   });
 }
 
-CancelHandle CallAll(ReplyTo reply, const GroupHandle& group, int id, const Body& request,
-                     Deadline deadline, OwnedMeta meta) {
+CancelHandle CallAll(ReplyTo reply, const GroupHandle& group, HandlerRef handler,
+                     const Body& request, Deadline deadline, OwnedMeta meta) {
   const CallControl control{deadline, std::move(meta)};
-  auto pending = group->All(SingleHandler<AnyMessage, AnyMessage>(HandlerId{id}),
+  auto pending = group->All(SingleHandler<AnyMessage, AnyMessage>(handler.id),
                             MessageOf(request, control.Canceller()), control.Options());
   CollectResults(std::make_shared<PeerResults<AnyMessage>>(std::move(pending)), {},
                  std::move(reply));
@@ -115,10 +115,10 @@ auto ReplyWithQuorum(ReplyTo reply) {
   };
 }
 
-CancelHandle CallQuorum(ReplyTo reply, const GroupHandle& group, int id, const Body& request,
-                        Deadline deadline, OwnedMeta meta, int count) {
+CancelHandle CallQuorum(ReplyTo reply, const GroupHandle& group, HandlerRef handler,
+                        const Body& request, Deadline deadline, OwnedMeta meta, int count) {
   const CallControl control{deadline, std::move(meta)};
-  group->Quorum(SingleHandler<AnyMessage, AnyMessage>(HandlerId{id}),
+  group->Quorum(SingleHandler<AnyMessage, AnyMessage>(handler.id),
                 MessageOf(request, control.Canceller()), {.count = static_cast<size_t>(count)},
                 control.Options(), ReplyWithQuorum<AnyMessage>(std::move(reply)));
   return control.cancellation;
@@ -135,11 +135,11 @@ struct RunningUpload {
 };
 using UploadHandle = std::shared_ptr<RunningUpload>;
 
-UploadHandle OpenUpload(const GroupHandle& group, int id, const Borrowed& request,
+UploadHandle OpenUpload(const GroupHandle& group, HandlerRef handler, const Borrowed& request,
                         Deadline deadline, OwnedMeta meta, int count, bool has_result) {
   const CallControl control{deadline, std::move(meta)};
   const auto open = [&]<typename Resp>() -> Upload {
-    return Checked(group->OpenQuorum(StreamHandler<Encoded, AnyMessage, Resp>(HandlerId{id}),
+    return Checked(group->OpenQuorum(StreamHandler<Encoded, AnyMessage, Resp>(handler.id),
                                      {request.view()}, {.count = static_cast<size_t>(count)},
                                      OpenOptions{.deadline = deadline, .parent = control}));
   };

@@ -85,8 +85,9 @@ HandlerTypes TypesOf(int request, int input, int response) {
   return {name(request), name(input), name(response), request * input * response != 0, &*schemas};
 }
 
-void ServeHandler(ReplyTo address, const NodeHandle& node, int number, const std::string& name,
-                  int limit, bool streams, int request, std::optional<int> input, int response) {
+void ServeHandler(ReplyTo address, const NodeHandle& node, HandlerRef handler,
+                  const std::string& name, int limit, bool streams, int request,
+                  std::optional<int> input, int response) {
   const Receiver receiver{std::move(address), node};
   const SingleStarter single = [receiver](Buffer body, RequestContext& context, SingleReply reply) {
     auto job = std::make_shared<Job>();
@@ -101,7 +102,7 @@ void ServeHandler(ReplyTo address, const NodeHandle& node, int number, const std
     receiver.Submit("on_stream", job, context, context.caller(), context.deadline(),
                     Buffer::CopyOf(to->initial()), to);
   };
-  const HandlerId id = HandlerId{number}.Named(name);
+  const HandlerId id = handler.id.Named(name);
   const HandlerTypes types = TypesOf(request, input.value_or(request), response);
   const HandlerLimits limits{.max_concurrent = static_cast<uint32_t>(limit)};
   const StreamSpec spec{.id = id, .in_capacity = input ? 1U : 0U, .types = types, .limits = limits};

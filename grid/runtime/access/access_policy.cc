@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <ranges>
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
@@ -11,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "grid/base/host_url.h"
 #include "grid/base/text.h"
 #include "grid/base/text_scan.h"
@@ -227,10 +229,20 @@ bool IsHandlerId(absl::string_view segment) {
   return segment.find_first_not_of("0123456789") == segment.npos && segment[0] != '0';
 }
 
+// Needs a dot, so that a path under the wrong action stays an error.
+bool IsHandlerName(absl::string_view segment) {
+  if (!absl::ConsumeSuffix(&segment, ".*") &&
+      (!absl::StrContains(segment, '.') || segment.back() == '.'))
+    return false;
+  return !segment.empty() && segment != "*" && segment[0] != '.' && CanMatchAName(segment) &&
+         !absl::ascii_isdigit(static_cast<unsigned char>(segment[0]));
+}
+
 // A rule that can never match is a mistake, and a dangerous one if it denies.
 absl::Status CheckTarget(const std::vector<CallAction>& actions, const Segments& target) {
   if (target.empty()) return absl::OkStatus();
-  for (const absl::string_view segment : target) {
+  const bool named = IsHandlerName(target.front());
+  for (const absl::string_view segment : target | std::views::drop(named ? 1 : 0)) {
     if (segment.size() > 1 && segment.find('*') != absl::string_view::npos) {
       return absl::InvalidArgumentError("* must be a whole segment of the target");
     }
@@ -240,8 +252,10 @@ absl::Status CheckTarget(const std::vector<CallAction>& actions, const Segments&
       return absl::InvalidArgumentError(
           absl::StrCat("the action ", Piece(CallActionName(action)), " takes no target"));
     }
-    if (action == kCall && target.front() != "*" && !IsHandlerId(target.front())) {
-      return absl::InvalidArgumentError("the target of call must begin with a handler's id or *");
+    if (action == kCall && target.front() != "*" && !IsHandlerId(target.front()) && !named) {
+      return absl::InvalidArgumentError(
+          "the target of call must begin with a handler's id or *, or with a name such as "
+          "Class.Function or Class.*");
     }
     if (action != kCall && !std::all_of(target.begin(), target.end(), CanMatchAName)) {
       return absl::InvalidArgumentError(
@@ -256,7 +270,8 @@ std::string FaultOfTarget(const std::vector<CallAction>& actions, const Segments
   if (target.empty()) return "";
   const absl::string_view id = target.front();
   const bool too_large = id.size() > 5 || (id.size() == 5 && id > "65535");
-  if (actions == std::vector{kCall} && too_large) return "the largest handler id is 65535";
+  if (actions == std::vector{kCall} && IsHandlerId(id) && too_large)
+    return "the largest handler id is 65535";
   if (target.back().back() == '"' || target.back().back() == '\'') {
     return "its target ends with a quotation mark";
   }
@@ -288,7 +303,8 @@ std::vector<std::string_view> DeniedTargets(const AccessRule& rule) {
   // A subroute may contain commas.
   const bool calls = rule.actions.empty() || rule.actions == std::vector{kCall};
   const bool subroute = calls && is_handler(written) && !SegmentsOf(written).empty() &&
-                        IsHandlerId(SegmentsOf(written).front());
+                        (IsHandlerId(SegmentsOf(written).front()) ||
+                         (!rule.actions.empty() && IsHandlerName(SegmentsOf(written).front())));
   if (listed.empty() || (subroute && !std::all_of(listed.begin(), listed.end(), is_handler))) {
     return {written};
   }
@@ -334,6 +350,15 @@ absl::StatusOr<AccessPolicy::Warnings> AccessPolicy::Add(const AccessRule& rule,
     if (!fault.empty()) warnings.push_back(NeverMatches(fault));
     if (!target.empty()) added.actions &= kWithPaths;
     added.targets.emplace_back(target.begin(), target.end());
+    if (!target.empty() && IsHandlerName(target.front())) {
+      // Under the action *, a name may be meant as a path. An allow rule then gets no second meaning.
+      const bool of_calls = std::ranges::contains(rule.actions, kCall) ||
+                            (rule.actions.empty() && target.front().back() == '*');
+      const NamedTarget named{
+          rule.deny, std::string(target.front()), {target.begin() + 1, target.end()}};
+      if (of_calls || (rule.deny && rule.actions.empty())) added.named.push_back(named);
+      if (of_calls) named_.push_back(named);
+    }
     stray_separator = stray_separator || SubrouteEndsInSeparator(text);
   }
   if (stray_separator && (added.actions & BitOf(kCall)) != 0) {
@@ -431,6 +456,41 @@ void AccessPolicy::AddSubject(std::string_view subject, const Rule& rule, Warnin
   }
 }
 
+bool AccessPolicy::NamedTarget::Names(std::string_view handler) const {
+  std::string_view wanted = name;
+  if (wanted.ends_with('*')) {
+    wanted.remove_suffix(1);
+    // Class.* allows no function of Class.Inner.
+    if (!deny && handler.rfind('.') + 1 != wanted.size()) return false;
+    handler = handler.substr(0, wanted.size());
+  }
+  return deny ? absl::EqualsIgnoreCase(Piece(handler), Piece(wanted)) : handler == wanted;
+}
+
+// A denial also covers a handler that has only the derived id, and an actor's message of that name.
+bool AccessPolicy::NamedTarget::Matches(const CallRoute& route) const {
+  if (route.action == kCall) {
+    return (Names(route.handler.name()) ||
+            (deny && route.handler.name().empty() && route.handler.value() == DerivedId(name))) &&
+           IsBelow(SegmentsOf(route.subroute), below);
+  }
+  return deny && (route.action == kSend || route.action == kPublish) && Names(route.message_type) &&
+         IsBelow(SegmentsOf(route.target), below);
+}
+
+AccessPolicy::Warnings AccessPolicy::UnknownNames(const HandlerTable& handlers) const {
+  if (named_.empty()) return {};
+  const std::vector<std::string> names = handlers.Names();
+  Warnings warnings;
+  for (const NamedTarget& target : named_) {
+    if (std::ranges::any_of(names, [&](const auto& name) { return target.Names(name); })) continue;
+    std::string warning = absl::StrCat("an access rule names ", target.name,
+                                       ", which is no handler of this node; ", kNameAdvice);
+    if (!std::ranges::contains(warnings, warning)) warnings.push_back(std::move(warning));
+  }
+  return warnings;
+}
+
 AccessPolicy::Decision AccessPolicy::Decide(const Caller& caller, const CallRoute& route) const {
   const CallerIdentity& identity = caller.identity;
   const bool member = identity.role == CallerRole::kMember;
@@ -441,9 +501,10 @@ AccessPolicy::Decision AccessPolicy::Decide(const Caller& caller, const CallRout
 
   size_t allowing = 0, denying = 0;  // the first rule of each kind
   const auto apply = [&](const Rule& rule) {
-    if ((rule.actions & BitOf(route.action)) == 0 ||
-        std::none_of(rule.targets.begin(), rule.targets.end(),
-                     [&](const auto& pattern) { return IsBelow(target, pattern); })) {
+    const auto covers = [&](const auto& pattern) { return IsBelow(target, pattern); };
+    const auto names = [&](const NamedTarget& named) { return named.Matches(route); };
+    if (!((rule.actions & BitOf(route.action)) != 0 && std::ranges::any_of(rule.targets, covers)) &&
+        std::ranges::none_of(rule.named, names)) {
       return;
     }
     size_t& first = rule.deny ? denying : allowing;

@@ -14,6 +14,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "grid/authorization.h"
+#include "handlers/handler_table.h"
 
 namespace grid::internal {
 
@@ -55,9 +56,12 @@ class LooseSubject {
 // For messages: the subject, or else an alternative name, or else the name that it has chosen.
 const std::string& ProvenName(const Caller& caller);
 
-// Ends the warning about a rule that may be meant as written. It fails no check or status.
+// These end the warnings about a rule that may be meant as written. Those fail no check or status.
 inline constexpr char kSeparatorAdvice[] = "remove it, unless it is part of the subroute's name";
-inline bool IsOnlyAdvice(std::string_view warning) { return warning.ends_with(kSeparatorAdvice); }
+inline constexpr char kNameAdvice[] = "correct it, unless it is served later or by other nodes";
+inline bool IsOnlyAdvice(std::string_view warning) {
+  return warning.ends_with(kSeparatorAdvice) || warning.ends_with(kNameAdvice);
+}
 
 class AccessPolicy {
  public:
@@ -81,13 +85,25 @@ class AccessPolicy {
   Decision Decide(const Caller& caller, const CallRoute& route) const;
   // OK or kPermissionDenied.
   absl::Status Check(const Caller& caller, const CallRoute& route) const;
+  // Returns a warning for each name in a rule that none of `handlers` has.
+  Warnings UnknownNames(const HandlerTable& handlers) const;
 
  private:
+  // A target that begins with "Class.Function" or "Class.*".
+  struct NamedTarget {
+    bool Names(std::string_view handler) const;
+    bool Matches(const CallRoute& route) const;
+
+    bool deny = false;
+    std::string name;
+    std::vector<std::string> below;  // the segments of the subroute
+  };
   struct Rule {
     bool deny = false;
     size_t number = 0;
     uint32_t actions = 0;                           // one bit for each CallAction
     std::vector<std::vector<std::string>> targets;  // the segments of each
+    std::vector<NamedTarget> named = {};
   };
   using Rules = absl::flat_hash_map<std::string, std::vector<Rule>>;
 
@@ -96,6 +112,7 @@ class AccessPolicy {
   void AddSubject(std::string_view subject, const Rule& rule, Warnings& warnings);
 
   Provable provable_;
+  std::vector<NamedTarget> named_;  // of all rules
   // Separate tables, so that no subject can pass for a role or a member. Names have a prefix, such
   // as "jwt:" or "uri:".
   Rules by_role_, by_member_, by_name_;

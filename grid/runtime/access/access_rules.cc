@@ -123,7 +123,8 @@ absl::Status Authorizer::operator()(InterceptedCall& call) const {
   if (slash == std::string_view::npos ||
       !absl::SimpleAtoi(Piece(route.target.substr(0, slash)), &id))
     return allowed;
-  const CallRoute described = RouteOf(route.kind, HandlerId(id), route.target.substr(slash + 1));
+  const CallRoute described =
+      RouteOf(route.kind, HandlerId(id).Named(route.message_type), route.target.substr(slash + 1));
   return Check(call.peer(), described).ok() ? absl::OkStatus() : allowed;
 }
 

@@ -31,6 +31,10 @@ struct Authorizer {
   absl::Status Check(const Caller& caller, const CallRoute& route) const {
     return file != nullptr ? file->Content()->Check(caller, route) : fixed->Check(caller, route);
   }
+  AccessPolicy::Warnings UnknownNames(const HandlerTable& handlers) const {
+    return file != nullptr ? file->Content()->UnknownNames(handlers)
+                           : fixed->UnknownNames(handlers);
+  }
   // Also lets a caller query the schema of a handler that it may call.
   absl::Status operator()(InterceptedCall& call) const;
 

@@ -36,17 +36,20 @@ void ManagerCore::WatchSettings(const std::shared_ptr<Network>& network) {
   settings_.Add(network->ReportCertificates().files, kOwnCredentials);
   settings_.Add(context_.credentials.own_file(), kOwnCredentials);
   for (const auto& file : context_.credentials.files()) settings_.Add(file, kAccess);
-  std::vector<std::string> of_rules;
+  std::vector<Authorizer> authorizers;
   for (const Interceptor& interceptor : context_.options.server_interceptors) {
     const auto* const rules = interceptor.target<Authorizer>();
     if (rules == nullptr) continue;
     settings_.Add(rules->file, kAccess);
-    of_rules.insert(of_rules.end(), rules->warnings.begin(), rules->warnings.end());
+    authorizers.push_back(*rules);
   }
   // The settings are a member of this object, so they can't outlive it.
-  const auto find_warnings = [this, network, of_rules] {
+  const auto find_warnings = [this, network, authorizers] {
     SettingState state{.warnings = context_.credentials.Conflicts()};
-    state.warnings.insert(state.warnings.end(), of_rules.begin(), of_rules.end());
+    for (const Authorizer& rules : authorizers) {
+      state.warnings.append_range(rules.warnings);
+      state.warnings.append_range(rules.UnknownNames(context_.handlers));
+    }
     const CertificateReport report = network->ReportCertificates();
     if (!report.not_yet_valid.empty()) state.warnings.push_back(report.not_yet_valid);
     // A server and its clients may well have different CAs.
@@ -55,7 +58,7 @@ void ManagerCore::WatchSettings(const std::shared_ptr<Network>& network) {
     }
     return state;
   };
-  if (context_.watches_credentials || !of_rules.empty()) {
+  if (context_.watches_credentials || !authorizers.empty()) {
     settings_.Add(DerivedSetting(context_.clock, context_.options.log, find_warnings));
   }
   settings_seen_ = settings_.Check();

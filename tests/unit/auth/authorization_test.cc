@@ -60,6 +60,39 @@ TEST(AuthorizationTest, APublicationDoesNotGetPastADenialOfSend) {
   EXPECT_TRUE(Allows(rules, Client(), To(kPublish, "shop/news/1")));
 }
 
+CallRoute Method(std::string_view name, std::string_view subroute = "") {
+  return {.handler = HandlerId(300).Named(name), .subroute = subroute};
+}
+
+TEST(AuthorizationTest, ANameAllowsOnlyItsHandlers) {
+  EXPECT_TRUE(Allows("allow * call Disk.Stat", Client(), Method("Disk.Stat")));
+  EXPECT_TRUE(Allows("allow * call Disk.*/d1", Client(), Method("Disk.Stat", "d1/a")));
+  EXPECT_TRUE(Allows("allow * * Disk.*", Client(), Method("Disk.Stat")));
+  EXPECT_FALSE(Allows("allow * call Disk.*/d1", Client(), Method("Disk.Stat", "d2")));
+  EXPECT_FALSE(Allows("allow * * Disk.Stat", Client(), Method("Disk.Stat")));
+  for (const char* other : {"", "Disks.Stat", "disk.Stat", "Disk.Inner.Stat", "Disk"})
+    EXPECT_FALSE(Allows("allow * call Disk.*", Client(), Method(other))) << other;
+  EXPECT_FALSE(
+      Allows("allow * call Disk.*", Client(), {.action = kSend, .message_type = "Disk.Stat"}));
+}
+
+TEST(AuthorizationTest, ADeniedNameNeverFailsOpen) {
+  for (const std::string rule : {"call Disk.Wipe", "call disk.wipe", "call Disk.*", "* Disk.Wipe",
+                                 "call Disk.Stat,Disk.Wipe", "call \"Disk.*\""}) {
+    const std::string rules = "allow * *\ndeny client " + rule;
+    EXPECT_FALSE(Allows(rules, Client(), Method("Disk.Wipe", "d1"))) << rule;
+    EXPECT_FALSE(
+        Allows(rules, Client(), {.action = kSend, .target = "a/b", .message_type = "Disk.Wipe"}))
+        << rule;
+    EXPECT_TRUE(Allows(rules, Client(), Method("Tape.Wipe"))) << rule;
+  }
+  EXPECT_FALSE(Allows("allow * *\ndeny * call Disk.Wipe", Client(),
+                      {.handler = HandlerId(internal::DerivedId("Disk.Wipe"))}));
+  for (const std::string target :
+       {"Disk", "Disk::Wipe", "Disk.", "Disk.W*", "Disk.Wipe()", "*.Wipe"})
+    EXPECT_NE(ErrorOf("deny * call " + target), "") << target;
+}
+
 TEST(AuthorizationTest, MembersKeepWhatTheClusterNeeds) {
   const Caller member = MemberNamed("http://a:1");
   EXPECT_TRUE(Allows("deny * *", member, To(kDiscover)));

@@ -43,6 +43,9 @@ def serving(title: str, share: float) -> Row:
     return Row(title, case("grid", GRID), case("grpcio", GRPC), "server_cpu_us", share)
 
 
+# The same call through a class and through a grid.Handler.
+METHOD_ROWS = [[messaging(f"a put of {loads.bytes_text(size)} through a {mode}", mode, size)
+                for mode in ("class", "handler")] for size in (100, 16 * MIB)]
 ROWS = [
     calling("a blocking call of 512 B", 0.5, "blocking"),
     calling("the same, with declared types in grid", 0.5, "blocking", "typed"),
@@ -59,6 +62,7 @@ ROWS = [
     messaging("a message of 1 MiB to an actor", "actor", MIB),
     messaging("a publication of 200 B", "publish", 200),
     messaging("a publication of 1 MiB", "publish", MIB),
+    *(row for pair in METHOD_ROWS for row in pair),
 ]
 
 BLOCK_SIZES = 64 * KIB, MIB, 128 * MIB
@@ -110,6 +114,8 @@ CASES = [*(case for row in ROWS for case in (row.grid, row.grpcio) if case),
          *(case for row in BLOCK_ROWS for case in row.cases.values())]
 TARGETS = [*(Target("CPU vs grpcio", row.grid, row.grpcio, row.key, row.share, at_least=False)
              for row in ROWS if row.share),
+           *(Target("CPU vs Handler", of_class.grid, of_handler.grid, of_class.key, 1.1, at_least=False)
+             for of_class, of_handler in METHOD_ROWS),
            *(target for row in BLOCK_ROWS for target in row.targets())]
 
 

@@ -62,12 +62,14 @@ absl::StatusOr<CallRoute> RouteNamed(const AccessFlags& flags) {
   if (action != CallAction::kCall) return CallRoute{.action = *action, .target = flags.target};
   const std::string_view target = flags.target;
   const size_t slash = std::min(target.find('/'), target.size());
-  int id = 0;
-  if (!absl::SimpleAtoi(flags.target.substr(0, slash), &id) || !HandlerId(id).valid()) {
+  const std::string_view first = target.substr(0, slash);
+  const std::string_view name = first.contains('.') ? first : "";
+  int id = internal::DerivedId(name);
+  if (name.empty() && !(absl::SimpleAtoi(std::string(first), &id) && HandlerId(id).valid())) {
     return absl::InvalidArgumentError(
-        "the TARGET of call is a handler's id, and perhaps /SUBROUTE");
+        "the TARGET of call is a handler's id or Class.Function, and perhaps /SUBROUTE");
   }
-  return CallRoute{.handler = HandlerId(id), .subroute = target.substr(slash)};
+  return CallRoute{.handler = HandlerId(id).Named(name), .subroute = target.substr(slash)};
 }
 
 int RunAccess(const AccessFlags& flags) {
@@ -110,7 +112,7 @@ void AddAccess(CLI::App& app, Command* chosen) {
                    "a caller as in a rule, such as client or CN=alice, or a certificate's file")
       ->required();
   command->add_option("ACTION", flags->action, "such as call, send or drain")->required();
-  command->add_option("TARGET", flags->target, "such as 12/disks/a or shop/cart/1");
+  command->add_option("TARGET", flags->target, "such as 12/disks/a, Disk.Stat or shop/cart/1");
   command->add_option("--role", flags->role, "the caller's role, if CALLER does not imply it")
       ->check(CLI::IsMember({"client", "operator", "member"}));
   command->callback([=] { *chosen = [flags] { return RunAccess(*flags); }; });

@@ -76,7 +76,7 @@ absl::StatusOr<std::shared_ptr<BenchPayload>> PayloadOf(const BenchFlags& flags)
 BenchOptions LoopOptions(const BenchFlags& flags, std::shared_ptr<const BenchPayload> payload,
                          size_t links) {
   const int usual = flags.mode == "stream" ? 4 : flags.mode == "oneway" ? 9 : 78;
-  return {.handler = HandlerId{flags.handler.id != 0 ? flags.handler.id : usual},
+  return {.handler = flags.handler.id != 0 ? flags.handler.Id() : HandlerId{usual},
           .echoes = flags.handler.id == 0,
           .inflight = flags.inflight,
           .capacity = flags.capacity,

@@ -96,7 +96,8 @@ int RunCall(CallFlags flags) {
   const Requester& to =
       flags.handler.subroute.empty() ? static_cast<const Requester&>(peer) : subroute;
   const RequestOptions options = OptionsOf(**client, flags, *meta);
-  if (!flags.has_payload && flags.schema.always_converts()) {
+  if (!flags.has_payload &&
+      (flags.schema.always_converts() || (flags.handler.unlisted && !flags.schema.raw))) {
     flags.payload = "null";
     flags.has_payload = true;
   }
@@ -109,7 +110,7 @@ int RunCall(CallFlags flags) {
   TypedPayloads::Converted converted = payloads->ConvertRequest(flags.payload);
   if (!converted.ok()) return Fail(internal::PayloadError("--payload", converted.status()));
   const bool prints_json = converted->has_value() && !flags.schema.raw;
-  const HandlerId handler{flags.handler.id};
+  const HandlerId handler = flags.handler.Id();
   const absl::StatusOr<Buffer> reply =
       converted->has_value()
           ? to.RequestBlocking(handler, **std::move(converted), options)

@@ -51,7 +51,7 @@ absl::StatusOr<Stream> Open(Client& client, const StreamFlags& flags, const Hand
                               .metadata = meta.metadata,
                               .trace_state = meta.trace_state};
   const BytesView initial = flags.has_payload ? AsBytes(flags.payload) : BytesView();
-  const HandlerId handler{flags.handler.id};
+  const HandlerId handler = flags.handler.Id();
   if (flags.handler.subroute.empty()) return client.peer().OpenStream(handler, initial, options);
   return client.peer().Subroute(flags.handler.subroute).OpenStream(handler, initial, options);
 }
