@@ -3,13 +3,12 @@
 #include <mutex>
 #include <stdexcept>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/container/flat_hash_set.h"
 
 namespace grid::internal {
 namespace {
 
-// The actors that have a Saved, each with its store.
+// The actors that have a Saved. Its store plays no part, because two objects may stand for one folder.
 struct SavedStates {
   static SavedStates& Get() {
     static auto& states = *new SavedStates;
@@ -17,7 +16,7 @@ struct SavedStates {
   }
 
   std::mutex mutex;
-  absl::flat_hash_set<std::pair<const ActorContext*, const StateStore*>> claimed;
+  absl::flat_hash_set<const ActorContext*> claimed;
 };
 
 }  // namespace
@@ -28,11 +27,11 @@ asio::awaitable<StateStore::Loaded> SavedBytes::Load(ActorContext& context) {
   {
     SavedStates& states = SavedStates::Get();
     const std::lock_guard lock(states.mutex);
-    if (states.claimed.emplace(&context, store_.get()).second) actor_ = &context;
+    if (states.claimed.insert(&context).second) actor_ = &context;
   }
   if (actor_ == nullptr) {
     co_return absl::FailedPreconditionError(
-        "this actor has another Saved in the same store, and each would overwrite the other: save "
+        "this actor has another Saved, and each would overwrite the other: save "
         "one struct with both values");
   }
   holder_.emplace(context.name(), context.epoch());
@@ -40,9 +39,6 @@ asio::awaitable<StateStore::Loaded> SavedBytes::Load(ActorContext& context) {
 }
 
 asio::awaitable<absl::Status> SavedBytes::Store(std::optional<std::string> state) {
-  if (std::exchange(storing_, true))
-    co_return absl::FailedPreconditionError("another Save of this state is in progress");
-  const absl::Cleanup done = [this] { storing_ = false; };
   const auto& [name, epoch] = holder_.value();
   if (!state.has_value()) co_return co_await store_->Erase(name, epoch);
   co_return co_await store_->Save(name, epoch, *std::move(state));
@@ -56,7 +52,7 @@ void SavedBytes::Release() {
   if (actor_ == nullptr) return;
   SavedStates& states = SavedStates::Get();
   const std::lock_guard lock(states.mutex);
-  states.claimed.erase({std::exchange(actor_, nullptr), store_.get()});
+  states.claimed.erase(std::exchange(actor_, nullptr));
 }
 
 }  // namespace grid::internal

@@ -7,6 +7,7 @@ import pickle
 import re
 import subprocess
 import sys
+import types
 from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Generic, TypeVar
 
@@ -273,10 +274,54 @@ def test_a_caller_that_may_not_list_calls_by_name(tmp_path, caplog):
         # This name has the id of Queue.Write.
         with pytest.raises(grid.PermissionDenied, match="look up"):
             client.call("Replica.Scan", {"from": 2})
-        with pytest.raises(AssertionError, match="Unimplemented|UNIMPLEMENTED|another method|no handler"):
+        with pytest.raises(AssertionError, match="no access rule allows status"):
             gridctl("call", "Replica.Scan", "--payload", '{"from": 2}', "--remote", node.name)
         until(lambda: "names Replica.Scan" in caplog.text)
-        assert "names Queue" not in caplog.text
+        assert "names Queue" not in caplog.text and "call Queue.Forget, requested by" in caplog.text
+
+
+def test_a_server_without_a_listing_is_called_by_name(member, monkeypatch):
+    class Sums:
+        def Of(self, numbers: Iterable[int]) -> int: ...
+
+    monkeypatch.setattr("grid._schemas._LIST_HANDLERS", 200)  # no server has it
+    grid.serve(member, Queue, Counting())
+    grid.serve(member, Sums, types.SimpleNamespace(Of=sum))
+    with member, grid.Client(member.name) as client:
+        assert client.call("Queue.Write", {"from": 2}) == 3
+        with pytest.raises(grid.Unimplemented, match="Replica.Scan"):
+            client.call("Replica.Scan", {"from": 2})  # has the id of Queue.Write
+        with client.stream("Queue.Follow") as endless:
+            assert next(endless) == 0
+        with client.stream("Sums.Of") as upload:
+            upload.write(7)
+            assert upload.finish() == 7
+
+
+def test_a_stream_by_name_passes_a_server_that_withholds_its_listing(tmp_path):
+    (rules := tmp_path / "rules").write_text("allow * call\n")
+    with contextlib.ExitStack() as stack:
+        nodes = [grid.Node(local=free_address(), directory="none", access_rules=file) for file in (rules, None)]
+        for node in nodes:
+            node.handle(grid.Handler(2, "stock.list"))(lambda _: (yield 1))
+            stack.enter_context(node)
+        client = stack.enter_context(grid.Client([node.name for node in nodes]))
+        assert [list(client.stream("stock.list")) for _ in range(20)] == [[1]] * 20
+
+
+def test_an_upload_of_attachments_by_name_has_input(in_cpp):
+    with grid.Client(in_cpp[0]) as client, client.stream("Chunks.Upload", {"id": "named"}) as upload:
+        upload.write(grid.Attached(None, b"abc"))
+        assert upload.finish() == 3
+
+
+def test_a_caller_sends_no_incomplete_record(in_cpp, stubs):
+    with grid.Node(members=[in_cpp[0]], start_timeout=LIMIT) as node:
+        home = grid.remote(stubs.Directory, node.actor("fs/dir/checked"))
+        for chunks in None, [{"id": "a", "sise": 1}], [{"id": "a", "size": None}]:
+            with pytest.raises((TypeError, grid.InvalidArgument), match="chunks"):
+                home.Create("a", chunks)
+        assert home.List() == {}
 
 
 Row = TypeVar("Row")
@@ -292,6 +337,9 @@ def test_mistakes_in_a_class_are_named(member):
     class EarlyStream:
         def Put(self, rows: Iterable[int], key: str) -> None: ...
 
+    class Reading:
+        def Put(self, rows: Iterable[int]) -> None: ...
+
     class Streaming:
         def Rows(self) -> AsyncIterator[int]: ...
 
@@ -300,6 +348,10 @@ def test_mistakes_in_a_class_are_named(member):
             grid.remote(interface, member.group())
     with pytest.raises(TypeError, match="does not implement Write"):
         grid.serve(member, Queue, Queue())
+    with pytest.raises(TypeError, match="does not implement Write"):
+        grid.serve(member, type("Wider", (Queue,), {"Write": Changes.Created}), Queue())
+    with pytest.raises(TypeError, match="generator"):
+        grid.serve(member, Reading, types.SimpleNamespace(Put=lambda rows: (yield)))
     with pytest.raises(TypeError, match="Streaming.Rows"):
         grid.implements(Streaming)(type("Actor", (grid.Actor,), {}))
 

@@ -182,6 +182,16 @@ struct Store {
 };
 struct[[= Named{"Numbers"}]] NumberStore : Store<int> {};
 
+// clang-format off
+template <typename Row> struct [[=Named{"Table"}]] Table { virtual absl::Status Put(const Row& row) = 0; };
+struct [[=Named{"Orders"}]] Orders : Table<int> {};
+// clang-format on
+
+TEST(Method, NamedClassTakesPrecedenceOverItsTemplate) {
+  EXPECT_EQ(kMethod<^^Table<int>::Put>.id().name(), "Table.Put");
+  EXPECT_EQ((kMethod<^^Orders::Put, Orders>.id().name()), "Orders.Put");
+}
+
 TEST(Method, IsNamedAfterTheClassThatDeclaresIt) {
   EXPECT_EQ(kMethod<^^Disk::Stat>.id().name(), "Disk.Stat");
   EXPECT_EQ(kMethod<^^Disk::Stat>.id().value(), internal::DerivedId("Disk.Stat"));

@@ -196,6 +196,12 @@ struct NamedBesideMacro { [[=Named{"size"}]] int bytes; MSGPACK_DEFINE_MAP(bytes
 struct Shape { virtual ~Shape() = default; int id = 0; MSGPACK_DEFINE_MAP(id); };
 struct Slices { std::unique_ptr<Shape> shape; };
 struct Login { std::string user, password; };
+struct Parsed { int number; };
+template <typename Stream> Stream& operator>>(Stream& in, Parsed& parsed) { return in >> parsed.number; }
+static_assert(internal::MistakeInStruct(^^Parsed).empty());
+template <typename Id> struct PacksId { void msgpack_pack(auto& out) const { out.pack(static_cast<const Id&>(*this).number); } };
+struct StrongId : PacksId<StrongId> { int number; };
+static_assert(internal::MistakeBesideMacro(^^StrongId).empty());
 // clang-format on
 
 }  // namespace grid::reflected_structs

@@ -77,8 +77,14 @@ absl::Status ResolveHandler(Client& client, const ClientFlags& flags, HandlerFla
       absl::IsUnimplemented(offered.status()) || absl::IsPermissionDenied(offered.status());
   if (withheld && handler->name.contains('.')) {
     handler->id = internal::DerivedId(handler->name);
-    handler->unlisted = true;
-    return absl::OkStatus();
+    // A caller that may not list the handlers may still read the schema of one that it may call.
+    const absl::StatusOr<OfferedHandlers> one = internal::kOfferedSignature.CallBlocking(
+        client.peer(),
+        {.handler = static_cast<uint16_t>(handler->id), .subroute = handler->subroute},
+        {.timeout = admin::DurationOr(flags.timeout_text, kDefaultTimeout)});
+    handler->unlisted = !one.ok();
+    if (!one.ok() || (!one->handlers.empty() && one->handlers.front().name == handler->name))
+      return absl::OkStatus();
   }
   if (absl::IsUnimplemented(offered.status())) {
     return absl::InvalidArgumentError(flags.remote +

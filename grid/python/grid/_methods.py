@@ -50,6 +50,27 @@ def _takes_none(kind: Any) -> bool:
     return check is None or type(None) in check.classes
 
 
+def _has_record(kind: Any) -> bool:
+    return typing.is_typeddict(kind) or any(map(_has_record, typing.get_args(kind)))
+
+
+class _RecordForm(Form):
+    """Checks what it sends if that `has_record`, because C++ would read a missing field as its default."""
+
+    def __init__(self, kind: Any, has_record: bool, limited: bool) -> None:
+        super().__init__(kind, limited=limited)
+        self._sent = Form(kind) if has_record else None
+
+    def _pack(self, value: Any) -> Any:
+        payload = super()._pack(value)
+        if self._sent is not None:
+            try:
+                self._sent.decode(payload)
+            except InvalidArgument as error:
+                raise TypeError(str(error)) from None
+        return payload
+
+
 def _item_of(kind: Any) -> Any:
     """The type of a stream's items; None for any other type."""
     if (typing.get_origin(kind) or kind) not in _STREAMS:
@@ -75,11 +96,11 @@ class _AttachmentForm(Form):
         return decoded if self.is_shared else decoded.data
 
 
-class _ValueForm(Form):
+class _ValueForm(_RecordForm):
     """A result or a stream's item. It refuses a None that C++ would read as 0 or as an empty value."""
 
     def __init__(self, kind: Any, limited: bool = False) -> None:
-        super().__init__(kind, limited=limited)
+        super().__init__(kind, _has_record(kind), limited)
         self._kind, self._takes_none = kind, _takes_none(kind)
 
     def _pack(self, value: Any) -> Any:
@@ -97,21 +118,26 @@ def _form_of(kind: Any, limited: bool = False) -> Form:
     return (_AttachmentForm if kind in _ATTACHMENTS else _ValueForm)(kind, limited)
 
 
-class _ParametersForm(Form):
+class _ParametersForm(_RecordForm):
     """A function's arguments in their order. They travel as a map by name, and perhaps an attachment."""
 
     def __init__(self, fields: dict[str, tuple[Any, Any]], attachment: Any) -> None:
         """`fields` has the type and the default of each."""
         record = typing.cast(Any, typing.TypedDict)(
             "parameters", {name: NotRequired[kind] for name, (kind, _) in fields.items()})
-        super().__init__(record | None, limited=True)
+        super().__init__(record | None, any(_has_record(kind) for kind, _ in fields.values()), True)
+        self._never_none = [name for name, (kind, _) in fields.items() if not _takes_none(kind)]
         self._attachment = _AttachmentForm(attachment) if attachment else None
         self._defaults = {name: None if default is _EMPTY and type(None) in typing.get_args(kind) else default
                           for name, (kind, default) in fields.items()}
         self.shape += bool(attachment)
 
     def encode(self, value: Any) -> Any:
-        payload = self._pack(dict(zip(self._defaults, value)))
+        fields = dict(zip(self._defaults, value))
+        for name in self._never_none:
+            if fields[name] is None:
+                raise InvalidArgument(f"parameter {name!r} is None", "not-sent")
+        payload = self._pack(fields)
         return payload if self._attachment is None else (payload, self._attachment.encode(value[-1])[1])
 
     def decode(self, body: Any) -> list[Any]:
@@ -176,8 +202,9 @@ class Method:
 def _name_of(interface: type, declaring: type) -> str:
     """The instances of a generic class would share its name, so it needs a named class."""
     generic = bool(getattr(declaring, "__parameters__", ()))
-    for kind in reversed(interface.__mro__):
-        if (kind is declaring or generic and declaring in kind.__mro__) and "_grid_named" in vars(kind):
+    derived = [kind for kind in reversed(interface.__mro__) if generic and declaring in kind.__mro__[1:]]
+    for kind in *derived, declaring:
+        if "_grid_named" in vars(kind):
             return str(vars(kind)["_grid_named"][0])
     if generic:
         raise TypeError(f"{declaring.__name__} is generic: derive a class from it, and give that @grid.named")

@@ -28,7 +28,7 @@ class _Call:
         self._method, self._to, self._options = method, to, options
         to = to.aio if method.is_async and isinstance(to, _BLOCKING) else to
         self._is_async, self._to_quorum = isinstance(to, _ASYNC), how == "quorum"
-        self._send = _sender(method, to, how, dict(options))
+        self._send = _sender(method, to, how, options)
 
     def __call__(self, /, *arguments: Any, **keywords: Any) -> Any:
         method = self._method
@@ -76,7 +76,7 @@ def _sender(method: Method, to: Any, how: str, options: dict[str, Any]) -> Any:
     streams = method.reads or method.writes
     if isinstance(to, (Node, AsyncNode)):
         if method.is_message and method.returns_none and how == "call":
-            return functools.partial(to.publish, options.pop("topic"), **options)
+            return functools.partial(to.publish, options["topic"])
         why = "only a function without a result, a stream or an attachment can be sent to a topic"
     elif isinstance(to, (Recipients, AsyncRecipients)) and not method.is_message:
         why = "actors take no streams or attachments"
@@ -148,7 +148,7 @@ async def _exchange_async(stream: Any, items: Any) -> AsyncIterator[Any]:
         try:
             await _write_async(stream, items)
             stream.close_send()
-        except Exception as error:
+        except BaseException as error:
             failures.append(error)
             stream.cancel()
 
@@ -181,8 +181,8 @@ def remote(interface: Callable[..., Interface], to: object, **options: Any) -> I
     """
     if not isinstance(to, _BLOCKING + _ASYNC):
         raise TypeError(f"to: expected a Client, a Group, Recipients or a Node, not {type(to).__name__}")
-    if isinstance(to, (Node, AsyncNode)) and "topic" not in options:
-        raise TypeError("to: a Node needs topic=; for actors pass node.actor(name), and for handlers node.group()")
+    if isinstance(to, (Node, AsyncNode)) and list(options) != ["topic"]:
+        raise TypeError("to: a Node needs topic=, and no other option; for actors pass node.actor(name)")
     return cast(Interface, _Remote(cast(type, interface), to, options))
 
 

@@ -51,7 +51,8 @@ class _Receiver:
 def _implementation(owner: object, interface: type, method: Method) -> Any:
     """Refuses the interface's own function, which would respond as if it had succeeded."""
     function = getattr(owner, method.attribute, None)
-    if not callable(function) or getattr(function, "__func__", function) is getattr(interface, method.attribute):
+    declared = [vars(kind).get(method.attribute) for kind in interface.__mro__]
+    if not callable(function) or getattr(function, "__func__", function) in declared:
         name = (owner if isinstance(owner, type) else type(owner)).__name__
         raise TypeError(f"{name} does not implement {method.attribute} of {interface.__name__}")
     return function
@@ -68,6 +69,8 @@ def _handler_of(method: Method, function: Callable[..., Any]) -> Callable[..., A
         result = function(*arguments, *items)
         if method.writes:
             yield from result
+        elif inspect.isawaitable(result):
+            raise TypeError(f"{method.name} must be an `async def`, to return an awaitable")
         elif not method.returns_none:
             yield result
 
@@ -85,8 +88,8 @@ def _handler_of(method: Method, function: Callable[..., Any]) -> Callable[..., A
 
     inner = inspect.unwrap(function)  # a decorator hides the kind of a function
     is_async = any(inspect.iscoroutinefunction(one) or inspect.isasyncgenfunction(one) for one in (function, inner))
+    if not method.writes and (inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner)):
+        raise TypeError(f"{method.name} returns no Iterator, so its function can't be a generator")
     if method.reads or method.writes:
         return stream_async if is_async else stream
-    if inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
-        raise TypeError(f"{method.name} returns no Iterator, so its function can't be a generator")
     return respond_async if is_async else respond

@@ -1,7 +1,6 @@
 // The caller's end of requests and streams.
 #include "grid/python/native/buffered_stream.h"
 
-#include "grid/client.h"
 #include "grid/python/native/attempts.h"
 #include "grid/python/native/owned_node.h"
 
@@ -56,21 +55,17 @@ auto ReplyInto(ReplyTo reply, const Lent& into, const CallControl& control,
   };
 }
 
-// kWaits: for a connection, as a Client does. kQuery: see Attempts::Request.
-enum class Sending { kAtOnce, kWaits, kQuery };
-
-template <typename To, Sending kHow = Sending::kAtOnce>
+template <typename To, bool kIsQuery = false>
 CancelHandle Request(ReplyTo reply, const To& to, HandlerRef handler, const Body& request,
                      Deadline deadline, OwnedMeta meta, const std::optional<Lent>& into) {
   const CallControl control{deadline, std::move(meta)};
   RequestOptions options = control.Options();
-  if (kHow == Sending::kWaits) options.connect_timeout = Client::kConnectTimeout;
   const auto send = [&](auto completion) {
     Buffer whole = request.has_attachment() ? request.Whole(control.Canceller()) : Buffer();
     const PayloadRef payload =
         whole.is_nil() ? PayloadRef(request.payload.view()) : std::move(whole);
     if constexpr (std::is_same_v<To, AttemptsHandle>) {
-      to->Request(handler.id, payload, options, kHow == Sending::kQuery, std::move(completion));
+      to->Request(handler.id, payload, options, kIsQuery, std::move(completion));
     } else {
       to->first->StartRequest(handler.id, payload, options, ReplyHandler(std::move(completion)));
     }
@@ -127,9 +122,8 @@ bool ExportOpen(const char* name) {
     Export<NewAttempts>("new_attempts", "servers", "subroute", "stream"),
     Export<NextAttempt>("next_attempt", "attempts", "missing"),
     ExportRequest<Request<DestinationHandle>>("request"),
-    ExportRequest<Request<DestinationHandle, Sending::kWaits>>("request_when_connected"),
     ExportRequest<Request<AttemptsHandle>>("attempt_request"),
-    ExportRequest<Request<AttemptsHandle, Sending::kQuery>>("attempt_query"),
+    ExportRequest<Request<AttemptsHandle, true>>("attempt_query"),
     ExportOpen<OpenStream<DestinationHandle>>("open_stream"),
     ExportOpen<OpenStream<AttemptsHandle>>("attempt_stream"),
     Export<TryWriteMessage>("try_write", "stream", "value"),

@@ -117,9 +117,6 @@ NodeSettings ReadOptions(PyObject* given, std::shared_ptr<LogSink> log) {
   NodeSettings settings{admin::SettingsOf(source, std::move(log)), state, plugins};
   settings.admin.program = "python";
   settings.node.isolated_actors = !settings.node.client;
-  // A client connects at its first use, so the first calls of all tasks wait for the connection.
-  Limits& limits = settings.node.manager.limits;
-  if (settings.node.client) limits.max_waiting = limits.max_inflight;
   CheckServices(settings);
   return settings;
 }

@@ -356,7 +356,8 @@ absl::StatusOr<AccessPolicy::Warnings> AccessPolicy::Add(const AccessRule& rule,
                             (rule.actions.empty() && target.front().back() == '*');
       const NamedTarget named{
           rule.deny, std::string(target.front()), {target.begin() + 1, target.end()}};
-      if (of_calls || (rule.deny && rule.actions.empty())) added.named.push_back(named);
+      const bool of_messages = (added.actions & BitOf(kPublish)) != 0;
+      if (of_calls || (rule.deny && of_messages)) added.named.push_back(named);
       if (of_calls) named_.push_back(named);
     }
     stray_separator = stray_separator || SubrouteEndsInSeparator(text);
@@ -484,8 +485,9 @@ AccessPolicy::Warnings AccessPolicy::UnknownNames(const HandlerTable& handlers) 
   Warnings warnings;
   for (const NamedTarget& target : named_) {
     if (std::ranges::any_of(names, [&](const auto& name) { return target.Names(name); })) continue;
-    std::string warning = absl::StrCat("an access rule names ", target.name,
-                                       ", which is no handler of this node; ", kNameAdvice);
+    std::string warning = absl::StrCat(
+        "an access rule names ", target.name,
+        ", which is no handler of this node (it may be an actor's message); ", kNameAdvice);
     if (!std::ranges::contains(warnings, warning)) warnings.push_back(std::move(warning));
   }
   return warnings;

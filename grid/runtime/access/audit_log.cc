@@ -45,7 +45,12 @@ std::optional<LogLevel> LevelOf(CallAction action, const Caller& caller) {
 std::string Describe(const InterceptedCall& call) {
   const CallRoute& route = call.route();
   std::string text(CallActionName(route.action));
-  if (route.action == CallAction::kCall) absl::StrAppend(&text, " ", route.handler.value());
+  if (route.action == CallAction::kCall) {
+    const bool is_method = route.handler.fingerprint() != 0 && !route.handler.name().empty();
+    absl::StrAppend(
+        &text, " ",
+        is_method ? std::string(route.handler.name()) : absl::StrCat(route.handler.value()));
+  }
   if (!route.subroute.empty()) absl::StrAppend(&text, "/", Piece(route.subroute));
   if (!route.target.empty()) {
     absl::StrAppend(&text, " ", Piece(route.target.substr(0, kMaxTargetBytes)));

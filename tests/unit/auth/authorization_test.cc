@@ -77,8 +77,9 @@ TEST(AuthorizationTest, ANameAllowsOnlyItsHandlers) {
 }
 
 TEST(AuthorizationTest, ADeniedNameNeverFailsOpen) {
-  for (const std::string rule : {"call Disk.Wipe", "call disk.wipe", "call Disk.*", "* Disk.Wipe",
-                                 "call Disk.Stat,Disk.Wipe", "call \"Disk.*\""}) {
+  for (const std::string rule :
+       {"call Disk.Wipe", "call disk.wipe", "call Disk.*", "send Disk.Wipe", "* Disk.Wipe",
+        "call Disk.Stat,Disk.Wipe", "call \"Disk.*\""}) {
     const std::string rules = "allow * *\ndeny client " + rule;
     EXPECT_FALSE(Allows(rules, Client(), Method("Disk.Wipe", "d1"))) << rule;
     EXPECT_FALSE(

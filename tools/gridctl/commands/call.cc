@@ -8,6 +8,7 @@
 
 #include "grid/admin/settings/command_line.h"
 #include "grid/base/text_file.h"
+#include "handlers/delivery.h"
 #include "handlers/requester.h"
 #include "handlers/single_handler.h"
 #include "tools/gridctl/client.h"
@@ -116,7 +117,10 @@ int RunCall(CallFlags flags) {
           ? to.RequestBlocking(handler, **std::move(converted), options)
           : to.RequestBlocking(handler, flags.has_payload ? AsBytes(flags.payload) : BytesView(),
                                options);
-  if (!reply.ok()) return FailedCall(reply.status(), flags);
+  if (!reply.ok()) {
+    const std::string name = flags.handler.unlisted ? flags.handler.name : "";
+    return FailedCall(internal::WithHandlerName(reply.status(), name), flags);
+  }
   return prints_json ? PrintConverted(*reply, flags, *payloads) : PrintReply(*reply, flags);
 }
 
