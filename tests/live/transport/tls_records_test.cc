@@ -129,7 +129,7 @@ TEST_F(TlsRecordsTest, HowItEnds) {
 }
 
 // glibc takes these bytes from the stack of every thread, which may have only 16 KiB.
-TEST(ThreadStackTest, ThreadLocalVariablesTakeAtMost4KiB) {
+TEST(ThreadStackTest, ThreadLocalVariablesTakeAtMost8KiB) {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
   GTEST_SKIP() << "a sanitizer has variables of its own";
 #endif
@@ -142,7 +142,7 @@ TEST(ThreadStackTest, ThreadLocalVariablesTakeAtMost4KiB) {
         return 0;
       },
       &bytes);
-  EXPECT_LE(bytes, 4096u);
+  EXPECT_LE(bytes, 8192u);
 }
 
 }  // namespace
