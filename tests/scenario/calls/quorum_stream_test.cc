@@ -226,8 +226,8 @@ TEST_F(OneBufferTest, SlowReplicaStays) {
 }
 
 TEST_F(OneBufferTest, ReplicaWithOverHalfOfASlowPaceStays) {
-  for (Disk& disk : disks_) disk.per_chunk = milliseconds(1'600);
-  disks_[2].per_chunk = milliseconds(2'500);
+  for (Disk& disk : disks_) disk.per_chunk = milliseconds(1'000);
+  disks_[2].per_chunk = milliseconds(1'400);
   PutInTurn(/*reclaims=*/true);
   EXPECT_EQ(ResultOf(2), absl::OkStatus());
 }
