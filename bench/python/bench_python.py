@@ -86,8 +86,8 @@ class Grid:
         blocks, call, attached = self.grid.remote(self.interface, self.client), self.client.call, self.grid.Attached
         handler = self.grid.Handler[attached[Key], int](METHOD_ID)
         if mode == "class":
-            return lambda data: blocks.Put("key", data)
-        return lambda data: call(handler, attached({"key": "key"}, data))
+            return lambda data: int(blocks.Put("key", data))
+        return lambda data: int(call(handler, attached({"key": "key"}, data)))
 
     def with_block(self, handler: object, result_of: Callable[[Any], Result]) -> Callable[[bytes], Result]:
         return lambda data: result_of(self.client.call(handler, self.block(0, data)))

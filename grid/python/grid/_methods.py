@@ -4,9 +4,9 @@ import collections.abc
 import functools
 import inspect
 import keyword
-import types
 import typing
 from collections.abc import Callable
+from types import NoneType
 from typing import Annotated, Any, NotRequired, TypeVar
 
 from . import _native
@@ -75,7 +75,7 @@ def _item_of(kind: Any) -> Any:
     """The type of a stream's items; None for any other type."""
     if (typing.get_origin(kind) or kind) not in _STREAMS:
         return None
-    return (typing.get_args(kind) or [Any])[0] or type(None)
+    return (typing.get_args(kind) or [Any])[0] or NoneType
 
 
 class _AttachmentForm(Form):
@@ -175,7 +175,7 @@ class Method:
         item_in, item_out, attachment = _item_of(last), _item_of(result), last if last in _ATTACHMENTS else None
         self.reads, self.writes = item_in is not None, item_out is not None
         self.is_async = inspect.iscoroutinefunction(function) or typing.get_origin(result) in _ASYNC_STREAMS
-        self.returns_none = result is types.NoneType
+        self.returns_none = result is NoneType
         self.is_message = not (self.reads or self.writes or attachment or result in _ATTACHMENTS)
         fields = {_wire_name(one.name): (hints[one.name], one.default)
                   for one in (parameters[:-1] if self.reads or attachment else parameters)}

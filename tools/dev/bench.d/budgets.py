@@ -39,8 +39,9 @@ ALLOCATIONS = {
 INSTRUCTIONS = 5200
 BATCH = 256  # calls in each iteration of that benchmark
 
-# Of a call by reflection, over those of the same call with a macro and a definition.
-REFLECTION = 1.05
+# Of a call by reflection, over those of the same call with a macro and a definition. A small call takes 1.05,
+# and the rest allows for other processors.
+REFLECTION = 1.065
 # The loads of remote_bench in their order, each with its iterations.
 REFLECTED_LOADS = {"a listing": 220, "a small call": 5020, "an argument of 1 MiB": 220, "an attachment of 1 MiB": 220,
                    "a stream's item": 5020, "an actor's call": 5020}
