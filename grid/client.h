@@ -33,6 +33,7 @@ class Client final : public Requester, public Streamer {
   // Starts the manager, and returns before it has connected. Servers are written as for Manager::AddPeer.
   // ManagerOptions::client is ignored. For errors, see `status`.
   explicit Client(const std::vector<std::string>& servers, ManagerOptions options = {});
+  // NOLINTNEXTLINE(google-explicit-constructor): a list of names must not start threads by itself
   explicit Client(std::initializer_list<std::string> servers, ManagerOptions options = {})
       : Client(std::vector(servers), std::move(options)) {}
   explicit Client(const std::string& server, ManagerOptions options = {})
