@@ -94,13 +94,13 @@ TEST_F(LimitsTest, MaxBufferedBytes_RejectsRequestsThatNeedACopy) {
   const absl::Status status = cluster().Call(1, 0, kWorkerEcho, AsBytes(large)).status();
   EXPECT_EQ(DeliveryOf(status), Delivery::kRejected) << status;
   EXPECT_NE(std::string(status.message()).find("max_buffered_bytes"), std::string::npos) << status;
-  // It can't be put together already.
-  EXPECT_EQ(Drops(0, 1, "reassembly-limit"), 1u);
+  // It could never be put together, so it is no sign of a full pool.
+  EXPECT_EQ(Drops(0, 1, "payload-too-big"), 1u);
   const std::string whole(50'000, 'x');
   EXPECT_EQ(DeliveryOf(cluster().Call(1, 0, kWorkerEcho, AsBytes(whole)).status()),
             Delivery::kRejected);
   EXPECT_EQ(Drops(0, 1, "handler-refused"), 1u);
-  EXPECT_EQ(cluster().manager(0).Stats().buffers_refused, 2u);
+  EXPECT_EQ(cluster().manager(0).Stats().buffers_refused, 1u);
   EXPECT_EQ(cluster().manager(1).Stats().buffers_refused, 0u);
   EXPECT_EQ(Text(cluster().Call(1, 0, kWorkerEcho, AsBytes("small"))), "small");
 }
