@@ -72,7 +72,7 @@ bool Reassembly::Grow(Part& part, size_t size, bool is_attachment, Overdraft ove
   }
   capacity = std::min({capacity, limits_.max_payload_bytes, pool_.budget()});
   // Count only the growth, because the old block is freed at once. Leave out a sixteenth, so that a
-  // payload of the budget's size arrives beside the small buffers of an idle node.
+  // payload near the budget's size arrives beside the small buffers of an idle node.
   const size_t old = part.pooled.capacity(), needed = BufferPool::CapacityFor(capacity);
   if (old != 0 && pool_.InUse() + needed - needed / 16 <= pool_.budget() + old)
     overdraft = Overdraft::kAllowed;

@@ -277,7 +277,7 @@ KeyOwners PeerGroup::Owners(std::string_view key, size_t n) const {
   for (const size_t index : RendezvousOrder(hosts, key)) {
     if (owners.size() < n) owners.push_back(std::move(hosts[index]));
   }
-  // In a forked child the mutex of the majority may stay locked.
+  // Skip the majority in a forked child, because its mutex may stay locked there.
   if (owners.size() == n || to_.set->core()->Inherited()) return owners;
   const size_t seats =
       to_.majority != nullptr ? to_.majority->Seats().value_or(n) : hosts.size() + to_.absent;

@@ -179,13 +179,13 @@ struct Mirror {
   virtual ~Mirror() = default;
   virtual Any Echo(Any value) = 0;
 };
-struct Keeper {
-  virtual ~Keeper() = default;
+struct Storage {
+  virtual ~Storage() = default;
   virtual asio::awaitable<absl::StatusOr<std::string>> SaveAndLoad(uint64_t seed,
                                                                    ActorContext&) = 0;
 };
 
-struct MirrorAndKeeper : Mirror, ActorOf<Keeper> {
+struct MirrorAndStorage : Mirror, ActorOf<Storage> {
   Any Echo(Any value) override { return value; }
   asio::awaitable<absl::StatusOr<std::string>> SaveAndLoad(uint64_t seed,
                                                            ActorContext& context) override {
@@ -205,18 +205,18 @@ TEST(GeneratedStruct, ReturnsEqualUnlessAnOptionalHoldsNil) {
   Node node({.local = "127.0.0.1:" + std::to_string(live::FreePort()),
              .directory = "local",
              .manager = {.log = NullLog()}});
-  node.Host("test/keeper", [] { return std::make_unique<MirrorAndKeeper>(); });
-  ASSERT_EQ(Serve<Mirror>(node.manager(), std::make_shared<MirrorAndKeeper>()), absl::OkStatus());
+  node.Host("test/storage", [] { return std::make_unique<MirrorAndStorage>(); });
+  ASSERT_EQ(Serve<Mirror>(node.manager(), std::make_shared<MirrorAndStorage>()), absl::OkStatus());
   ASSERT_EQ(node.Start(), absl::OkStatus());
   const auto mirror = As<Mirror>(node.manager().Connection(node.manager().local()));
-  const auto keeper = As<Keeper>(node.To("test/keeper/0"));
+  const auto storage = As<Storage>(node.To("test/storage/0"));
   size_t equal = 0, refused = 0;
   for (const uint64_t seed : testing::Seeds(500)) {
     Any value;
     Drawer drawn{.draws = true, .random = testing::Random(seed)};
     drawn.Visit(value);
     const absl::StatusOr<Any> echoed = mirror.Echo.Blocking(value);
-    const absl::StatusOr<std::string> loaded = keeper.SaveAndLoad.Blocking(seed);
+    const absl::StatusOr<std::string> loaded = storage.SaveAndLoad.Blocking(seed);
     if (drawn.holds_nil) {
       ASSERT_THAT(echoed.status().ToString(), ::testing::HasSubstr("std::variant"))
           << "seed " << seed;

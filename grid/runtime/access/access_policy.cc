@@ -351,7 +351,7 @@ absl::StatusOr<AccessPolicy::Warnings> AccessPolicy::Add(const AccessRule& rule,
     if (!target.empty()) added.actions &= kWithPaths;
     added.targets.emplace_back(target.begin(), target.end());
     if (!target.empty() && IsHandlerName(target.front())) {
-      // Under the action *, a name may be meant as a path. An allow rule then gets no second meaning.
+      // Allow a handler by name only under `call` or as Class.*, because the name may be meant as a path.
       const bool of_calls = std::ranges::contains(rule.actions, kCall) ||
                             (rule.actions.empty() && target.front().back() == '*');
       const NamedTarget named{
@@ -461,7 +461,7 @@ bool AccessPolicy::NamedTarget::Names(std::string_view handler) const {
   std::string_view wanted = name;
   if (wanted.ends_with('*')) {
     wanted.remove_suffix(1);
-    // Class.* allows no function of Class.Inner.
+    // Let Class.* allow no function of Class.Inner, because that is another class.
     if (!deny && handler.rfind('.') + 1 != wanted.size()) return false;
     handler = handler.substr(0, wanted.size());
   }
