@@ -312,7 +312,7 @@ TEST_F(SessionBulkWire, PayloadAndAttachmentShareTheLimit) {
 
 TEST_F(SessionBulkWire, AnnouncementsAlone_CannotFillThePool) {
   Restart(With(kWithBulk));
-  Fragment("abcd", {.more = true, .payload_bytes = uint64_t{1} << 40});
+  Fragment("abcd", {.more = true, .payload_bytes = 1 << 30});
   Fragment("abcd", {.more = true, .attachment_bytes = 1 << 30}, 2);
   EXPECT_LE(end_->pool->Stats().bytes_in_use, 16u << 10);
   const std::string first(8 << 10, 'a');
@@ -321,6 +321,12 @@ TEST_F(SessionBulkWire, AnnouncementsAlone_CannotFillThePool) {
   }
   EXPECT_LE(end_->pool->Stats().bytes_in_use, BufferPoolOptions().budget_bytes / 4);
   EXPECT_EQ(end_->DroppedInAll(), 0u);
+}
+
+TEST_F(SessionBulkWire, PayloadAnnouncedAboveTheLimit_IsRefusedAtOnce) {
+  Restart(With(kWithBulk));
+  Fragment("abcd", {.more = true, .payload_bytes = uint64_t{1} << 40});
+  ExpectRefusal(Drop::kPayloadTooBig);
 }
 
 TEST_F(SessionBulkWire, Announcements_LeaveHalfOfThePoolFree) {
