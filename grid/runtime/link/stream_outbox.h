@@ -35,8 +35,8 @@ class MessageRun {
 
 class StreamOutbox {
  public:
-  // Larger messages gain little from this, and should not be copied once more.
-  static constexpr size_t kMaxMessageBytes = 8 << 10;
+  // A block of 32 KiB fits with its header. A larger message may be sent in fragments.
+  static constexpr size_t kMaxMessageBytes = 33 << 10;
   // What one loan may amount to, including the lengths.
   static constexpr size_t kMaxLoanBytes = 64 << 10;
 

@@ -15,9 +15,10 @@ namespace {
 constexpr StreamHandler<int, std::string, std::string> kMixed{HandlerId{9}};
 constexpr int kMessages = 3000;
 
-// Mostly small, now and then too large for the outbox.
+// Mostly small, now and then near the outbox's limit or above it.
 std::string NumberedText(int number) {
-  return std::to_string(number) + std::string(number % 97 == 0 ? 20'000 : number % 300, 'x');
+  return std::to_string(number) +
+         std::string(number % 47 == 0 ? 20'000 + 7 * number : number % 300, 'x');
 }
 
 absl::Status WriteAll(TypedStream<std::string, std::string>& stream, int seed) {

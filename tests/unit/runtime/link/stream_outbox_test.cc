@@ -51,12 +51,17 @@ TEST_F(StreamOutboxTest, ALoanIsBounded_AndCanBeRecalled) {
   EXPECT_FALSE(Put(""));
 }
 
+TEST_F(StreamOutboxTest, TakesABlockOf32KiBWithItsHeader) {
+  Lend({.messages = UINT32_MAX, .bytes = 1 << 30});
+  EXPECT_TRUE(Put(std::string((32 << 10) + 100, 'x')));
+}
+
 // No limit of the link or the pool covers a loan, so thousands of streams to a frozen peer each keep one.
 TEST_F(StreamOutboxTest, ALoanHoldsLittleMemory_AndNoLargeBlocks) {
   for (size_t size = 256; size <= 64 << 10; size *= 2) {
     Lend({.messages = UINT32_MAX, .bytes = 1 << 30});
     while (Put(std::string(size, 'x'))) continue;
-    EXPECT_LE(Taken().size() * size, size <= 8 << 10 ? size_t{64} << 10 : 0) << size;
+    EXPECT_LE(Taken().size() * size, size <= 32 << 10 ? size_t{64} << 10 : 0) << size;
   }
 }
 
