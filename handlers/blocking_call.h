@@ -62,6 +62,17 @@ struct BlockingResult {
   std::optional<Result> value;
 };
 
+// The completion handler that sets `result`. It has the system executor, so that a busy I/O thread does
+// not delay the wake-up.
+template <typename Result>
+auto SetterOf(std::shared_ptr<BlockingResult<Result>> result) {
+  return boost::asio::bind_executor(boost::asio::system_executor(),
+                                    [result = std::move(result)](Result got) {
+                                      result->value.emplace(std::move(got));
+                                      result->arrived.Set();
+                                    });
+}
+
 }  // namespace internal
 
 // `start` is given a completion handler for void(Result), which must be called once.
@@ -70,11 +81,7 @@ Result BlockingCall(Start&& start) {
   using Shared = internal::BlockingResult<Result>;
   // Not on the stack, because `start` may throw after it has started the operation.
   const auto result = std::allocate_shared<Shared>(RecyclingAllocator<Shared>());
-  // On the system executor, so that a busy I/O thread does not delay the wake-up.
-  start(boost::asio::bind_executor(boost::asio::system_executor(), [result](Result got) {
-    result->value.emplace(std::move(got));
-    result->arrived.Set();
-  }));
+  start(internal::SetterOf<Result>(result));
   result->arrived.Wait();
   return *std::move(result->value);
 }

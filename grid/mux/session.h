@@ -142,6 +142,10 @@ class Session {
 
   // One whole WebSocket message.
   void OnMessage(BytesView message, TimePoint now);
+  // In place of OnMessage, and without any callback, if `message` is the successful response to the call
+  // `mux_id` and has only a payload: ends that call, and returns it. Otherwise null, and nothing has changed.
+  PendingCall* TakePlainResponse(BytesView message, uint64_t mux_id, TimePoint now,
+                                 BytesView* payload);
   // For a message of `size` bytes that begins with `begun`: if it is a Split, the place of its tail
   // in the payload that it continues. Otherwise empty. Valid until the session is called again.
   MutableBytes RoomForTail(BytesView begun, size_t size, size_t* head_bytes);

@@ -266,6 +266,29 @@ void Session::OnResponse(const Message& message) {
   host_.OnReply(ForgetCall(mux, Delivery::kExecuted), message.payload);
 }
 
+PendingCall* Session::TakePlainResponse(BytesView message, uint64_t mux_id, TimePoint now,
+                                        BytesView* payload) {
+  constexpr uint8_t kPlainFlags = kFlagCrc | kFlagEof | kFlagStateless | kFlagPayloadIsZero;
+  ClientMux* const mux = calls_.Find(mux_id);
+  Message response;
+  BytesView rest;
+  if (failed_ || ended_ || !reassembly_.empty() || mux == nullptr || mux->call == nullptr ||
+      mux->counted.watched != nullptr ||
+      DecodeMessage(message, &response, &rest) != DecodeError::kOk ||
+      response.op != Op::kResponse || response.mux_id != mux_id ||
+      (response.flags & ~kPlainFlags) != 0) {
+    return nullptr;
+  }
+  now_ = now;
+  keepalive_.OnAlive(now);
+  counters_.bytes_in.Add(message.size());
+  counters_.messages_in.Add(1);
+  mux->counted.AddBytes(CountedCall::Bytes::kOfResponse, response.payload.size());
+  mux->counted.End(absl::StatusCode::kOk, now);
+  *payload = response.payload;
+  return ForgetCall(mux, Delivery::kExecuted);
+}
+
 void Session::OnMuxConnectError(const Message& message) {
   ClientMux* mux = calls_.Find(message.mux_id);
   if (mux == nullptr) return counters_.Count(Drop::kLateResponse);

@@ -5,9 +5,11 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <array>
 #include <cerrno>
+#include <span>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
@@ -16,6 +18,24 @@
 #include "grid/transport/unix_socket.h"
 
 namespace grid::internal {
+namespace {
+
+constexpr size_t kMostPartsPerWrite = 64;
+
+msghdr MessageOf(std::span<iovec> parts) {
+  msghdr message{};
+  message.msg_iov = parts.data();
+  message.msg_iovlen = parts.size();
+  return message;
+}
+
+// For the result of a system call on a non-blocking socket, which no signal interrupts.
+size_t SizeOrError(ssize_t result, error_code& ec) {
+  ec = result < 0 ? error_code(errno, asio::error::get_system_category()) : error_code();
+  return result < 0 ? 0 : static_cast<size_t>(result);
+}
+
+}  // namespace
 
 RemoteEnd Channel::DescribeRemoteEnd() {
   RemoteEnd end{.address = UnixPeerOf(socket_.native_handle()), .encrypted = tls_.has_value()};
@@ -56,6 +76,7 @@ asio::awaitable<error_code> Channel::WriteAll(std::string_view bytes) {
 void Channel::EndHandshake() {
   error_code ignored;
   socket_.non_blocking(true, ignored);
+  descriptor_ = socket_.native_handle();
   if (!tls_.has_value()) return;
   SSL* const session = tls_->native_handle();
   SSL_up_ref(session);
@@ -64,19 +85,39 @@ void Channel::EndHandshake() {
   tls_.reset();
 }
 
+void Channel::Detach() { socket_.release(); }
+
+error_code Channel::Attach() {
+  error_code ec;
+  // Asio uses the protocol only for addresses, which are not asked for after the handshake.
+  socket_.assign(asio::ip::tcp::v4(), descriptor_, ec);
+  if (!ec) socket_.non_blocking(true, ec);
+  return ec;
+}
+
 size_t Channel::TryRead(MutableBytes first, MutableBytes second, error_code& ec) {
   ec = {};
   const std::array<asio::mutable_buffer, 2> both = {asio::buffer(first.data(), first.size()),
                                                     asio::buffer(second.data(), second.size())};
   if (!leftover_.empty()) return TakeLeftover(both);
-  if (!records_.has_value()) return socket_.read_some(both, ec);
   // TLS decrypts in a buffer of its own, so nothing is gained by asking for more.
-  return records_->Read(first, ec);
+  if (records_.has_value()) return records_->Read(first, ec);
+  std::array<iovec, 2> parts = {{{first.data(), first.size()}, {second.data(), second.size()}}};
+  msghdr message = MessageOf(parts);
+  const size_t size = SizeOrError(second.empty() ? recv(descriptor_, first.data(), first.size(), 0)
+                                                 : recvmsg(descriptor_, &message, 0),
+                                  ec);
+  if (!ec && size == 0) ec = asio::error::eof;
+  return size;
 }
 
 size_t Channel::TryWrite(FrameWriter::Buffers from, bool more, error_code& ec) {
   if (records_.has_value()) return records_->Write(from, more, ec);
-  return socket_.send(from, more ? MSG_MORE : 0, ec);
+  std::array<iovec, kMostPartsPerWrite> parts;
+  const size_t count = std::min(from.size(), parts.size());
+  for (size_t i = 0; i < count; ++i) parts[i] = {const_cast<void*>(from[i].data()), from[i].size()};
+  const msghdr message = MessageOf({parts.data(), count});
+  return SizeOrError(sendmsg(descriptor_, &message, MSG_NOSIGNAL | (more ? MSG_MORE : 0)), ec);
 }
 
 void Channel::SetEndsWithReset(bool resets) {
@@ -105,8 +146,13 @@ void Channel::EndSending() {
 }
 
 void Channel::Close() {
-  if (!socket_.is_open()) return;
   if (records_.has_value()) records_->End();
+  const int descriptor = std::exchange(descriptor_, -1);
+  if (!socket_.is_open()) {
+    uninherited_.reset();
+    if (descriptor >= 0) close(descriptor);  // Attach has failed
+    return;
+  }
   if (tls_.has_value()) {
     // A TLS operation that waits for another one is woken by the closing and tries again: this
     // makes it fail before it looks at its buffer, which the caller may have freed by then.

@@ -116,6 +116,16 @@ class Channel {
   // Makes the socket non-blocking. Asio's TLS stream, which takes a round through the event loop for
   // each record, ends, so from here on only the following functions read and write.
   void EndHandshake();
+  // After EndHandshake, and until Close.
+  int descriptor() const { return descriptor_; }
+  // Takes the socket out of the io_context. Until Attach, only TryRead and TryWrite may use it, on any thread.
+  void Detach();
+  // After an error, only Close may follow.
+  error_code Attach();
+  // Whether all bytes that were read from the socket have been passed on.
+  bool IsDrained() const {
+    return leftover_.empty() && (!records_.has_value() || records_->IsDrained());
+  }
 
   // `handler` is called with the error_code and the size, never inside these calls. `into` must
   // live until then, or until Close.
@@ -192,6 +202,7 @@ class Channel {
   }
 
   Socket socket_;
+  int descriptor_ = -1;
   std::optional<Uninherited> uninherited_;
   std::optional<TlsStream> tls_;
   std::optional<TlsRecords> records_;  // after EndHandshake, in its place

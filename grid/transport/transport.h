@@ -67,6 +67,8 @@ class TransportHandler {
   // All messages of one read have been given to OnMessage: a good moment to write the responses.
   // Not called for a read of only pings and pongs, which may come from a proxy.
   virtual void OnReadEnd() {}
+  // After OnReadEnd. True: the next read, which would probably find nothing, waits for the next event.
+  virtual bool PostponesRead() const { return false; }
   // The message given to Write has been handed to the kernel; its bytes may be reused.
   virtual void OnWritten() = 0;
   // The connection is over. Called at most once, and last; not called after the destructor began.
@@ -96,6 +98,20 @@ struct RemoteEnd {
   std::string tls_subject = {};  // empty without a certificate
   std::shared_ptr<const PeerCertificate> certificate = nullptr;
   bool encrypted = false;
+};
+
+// The input of a Transport while other threads read it. Any thread, also after the Transport has gone.
+class LentInput {
+ public:
+  // Reads what has arrived, and offers a whole message to `take`, whose bytes are valid during that call.
+  // False: the input has been recalled, or must be, because something waits for the I/O thread. That is a
+  // message for which `take` has returned false, a second message, a large one, or an error.
+  virtual bool TryRead(absl::FunctionRef<bool(BytesView)> take) = 0;
+  // Sleeps until TryRead has something to do.
+  virtual void Await() const = 0;
+
+ protected:
+  ~LentInput() = default;
 };
 
 class Transport {
@@ -133,6 +149,11 @@ class Transport {
     return false;
   }
   virtual bool CanWriteDirectly() const { return false; }
+  // Inside OnReadEnd. Stops reading on the I/O thread. Null if a message or a write is incomplete, or the
+  // transport can't lend. A write that would block recalls the input, and so does Close.
+  virtual std::shared_ptr<LentInput> LendInput() { return nullptr; }
+  // The I/O thread reads again, and gets all that the other threads have left. Returns whether there is any.
+  virtual bool RecallInput() { return false; }
   // From now on frames have the masking key 0, which changes no byte.
   virtual void StopMasking() {}
 

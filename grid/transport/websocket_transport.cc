@@ -25,6 +25,7 @@
 #include "grid/loop/loop_timer.h"
 #include "grid/transport/frame_reader.h"
 #include "grid/transport/frame_writer.h"
+#include "grid/transport/socket_loan.h"
 #include "grid/transport/socket_options.h"
 #include "grid/transport/transport.h"
 #include "serialization/bytes.h"
@@ -174,7 +175,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     const std::lock_guard lock(write_mutex_);
     if (phase_ != Phase::kOpen) return false;
     if (unsent_.NeedsUpdate(written_) && unsent_.Update(written_, clock_->Now()))
-      ApplyUnsentBytes(channel_.socket().native_handle(), unsent_bytes_, unsent_.bytes());
+      ApplyUnsentBytes(channel_.descriptor(), unsent_bytes_, unsent_.bytes());
     writer_.SetMessage(message);
     Pump();
     return !writer_.has_message();
@@ -192,6 +193,28 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     write_pending_ = true;
     strand_.Post([self = shared_from_this()] { self->OnWritten({}, 0); });
     return false;
+  }
+
+  std::shared_ptr<LentInput> LendInput() {
+    const std::lock_guard lock(write_mutex_);
+    if (reading_ != Reading::kEnding || phase_ != Phase::kOpen || write_pending_ ||
+        partial_bytes_ != 0 || !channel_.IsDrained()) {
+      return nullptr;
+    }
+    loan_ = SocketLoan::Begin(channel_, reader_, PlacedMessage::kLeastBytes);
+    if (loan_ != nullptr) reading_ = Reading::kLent;
+    return loan_;
+  }
+
+  bool RecallInput() {
+    if (loan_ == nullptr) return false;
+    const SocketLoan::Rest rest = std::exchange(loan_, nullptr)->End();
+    strand_.Post([self = shared_from_this(), rest] {
+      if (self->phase_ == Phase::kClosed) return;
+      if (rest.error) return self->OnReadFailed(rest.error);
+      self->HandleFrames(ReceiveBuffer::kSmallBytes, /*delivered=*/false, rest.frame);
+    });
+    return rest.has_input;
   }
 
   void CopyUnwrittenTails() {
@@ -220,19 +243,24 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   uint64_t progress() const {
     const std::lock_guard lock(write_mutex_);
     int unacknowledged = 0;
-    ioctl(channel_.socket().native_handle(), SIOCOUTQ, &unacknowledged);
+    ioctl(channel_.descriptor(), SIOCOUTQ, &unacknowledged);
     // Behind a lost segment only selective acknowledgements go on.
     return written_ - static_cast<uint64_t>(unacknowledged) + TcpInfo().tcpi_sacked;
   }
   tcp_info TcpInfo() const {
     tcp_info info{};
     socklen_t size = sizeof(info);
-    getsockopt(channel_.socket().native_handle(), IPPROTO_TCP, TCP_INFO, &info, &size);
+    getsockopt(channel_.descriptor(), IPPROTO_TCP, TCP_INFO, &info, &size);
     return info;
   }
 
  private:
   enum class Phase : uint8_t { kOpen, kClosing, kClosed };
+  enum class Reading : uint8_t {
+    kHere,
+    kEnding,  // inside the OnReadEnd that follows all frames of a read
+    kLent,    // until the event that follows the recall
+  };
   static constexpr size_t kFramesPerRead = 256;
   // Behind a message that is large enough to be placed, only this much is read: the head of the next
   // one. That is likely to be placed too, and its bytes would have to be copied out of our buffer.
@@ -286,11 +314,12 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
 
   // The pending read uses the buffer, and so is cancelled first. That would cancel a write too.
   void OnShrinkTimer() {
-    shrink_armed_ = reader_.has_grown();
+    const bool lent = reading_ == Reading::kLent;
+    shrink_armed_ = lent || reader_.has_grown();
     if (!shrink_armed_) return;
     shrink_timer_->Set(clock_->Now() + kShrinkPeriod);
     const std::lock_guard lock(write_mutex_);
-    if (std::exchange(busy_, false) || write_pending_ || placed_.missing() > 0) return;
+    if (std::exchange(busy_, false) || lent || write_pending_ || placed_.missing() > 0) return;
     read_cancelled_ = true;
     error_code ignored;
     channel_.socket().cancel(ignored);
@@ -340,11 +369,11 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   }
 
   // `size` bytes have been committed to the reader. `delivered`: this read has completed a message.
-  void HandleFrames(size_t size, bool delivered) {
+  // `frame`: one that the reader has returned already.
+  void HandleFrames(size_t size, bool delivered, FrameReader::Frame frame = {}) {
     size_t frames = 0;
-    for (;; ++frames) {
-      const FrameReader::Frame frame = reader_.Next();
-      if (frame.kind == FrameReader::Kind::kNone) break;
+    if (frame.kind == FrameReader::Kind::kNone) frame = reader_.Next();
+    for (; frame.kind != FrameReader::Kind::kNone; frame = reader_.Next(), ++frames) {
       delivered = delivered || frame.kind == FrameReader::Kind::kMessage;
       OnFrame(frame);
       if (phase_ == Phase::kClosed) return;  // by the callback, or as all has been said
@@ -353,8 +382,14 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     // many tiny messages is read in smaller portions.
     read_limit_ = frames > kFramesPerRead / 2 ? size * kFramesPerRead / frames + 1 : SIZE_MAX;
     const size_t before = std::exchange(partial_bytes_, reader_.partial_bytes());
+    reading_ = Reading::kEnding;
     if (Receiver() != nullptr && (delivered || partial_bytes_ != before)) handler_->OnReadEnd();
-    if (phase_ != Phase::kClosed) Read();
+    if (reading_ == Reading::kLent || phase_ == Phase::kClosed) return;
+    reading_ = Reading::kHere;
+    if (frames != 1 || Receiver() == nullptr || !handler_->PostponesRead()) return Read();
+    strand_.Post([self = shared_from_this()] {
+      if (self->phase_ != Phase::kClosed) self->Read();
+    });
   }
 
   void OnFrame(const FrameReader::Frame& frame) {
@@ -432,6 +467,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   }
 
   void WriteLater() {
+    RecallInput();
     retransmissions_.Update(clock_->Now());
     write_pending_ = true;
     const auto write = [this](error_code& ec) {
@@ -483,6 +519,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   }
 
   void Bound() {
+    RecallInput();
     if (bounded_) return;
     bounded_ = true;
     timer_->Set(clock_->Now() + close_timeout_);
@@ -502,6 +539,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   }
 
   void Shut() {
+    if (loan_ != nullptr) std::exchange(loan_, nullptr)->End();
     const std::lock_guard lock(write_mutex_);
     phase_ = Phase::kClosed;
     writer_.Abandon();
@@ -542,6 +580,8 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   bool shrink_armed_ = false;
   bool busy_ = false;  // a read of this period was large
   bool read_cancelled_ = false;
+  Reading reading_ = Reading::kHere;
+  std::shared_ptr<SocketLoan> loan_;  // until the recall; it has `reader_` meanwhile
   // For WriteDirectly. Guards the next three members, the closing of the socket, and changes of phase_.
   mutable LightMutex write_mutex_;
   FrameWriter writer_;
@@ -582,6 +622,8 @@ bool WebSocketTransport::WriteDirectly(std::span<const MessageParts> messages,
                                        absl::FunctionRef<void()> unlock) {
   return core_->WriteDirectly(messages, unlock);
 }
+std::shared_ptr<LentInput> WebSocketTransport::LendInput() { return core_->LendInput(); }
+bool WebSocketTransport::RecallInput() { return core_->RecallInput(); }
 bool WebSocketTransport::CanGather() const { return !core_->writer().masks(); }
 bool WebSocketTransport::CopyUnwrittenTails() {
   core_->CopyUnwrittenTails();

@@ -43,6 +43,8 @@ class WebSocketTransport final : public Transport {
   bool WriteDirectly(std::span<const MessageParts> messages,
                      absl::FunctionRef<void()> unlock) override;
   bool CanWriteDirectly() const override { return true; }
+  std::shared_ptr<LentInput> LendInput() override;
+  bool RecallInput() override;
   void StopMasking() override;
   void Close(CloseCode code, std::string_view reason) override;
   uint64_t write_progress() const override;

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "grid/python/native/call_control.h"
 #include "grid/runtime/group/group_call.h"
 #include "grid/runtime/group/peer_set.h"
 #include "grid/runtime/manager/connection_pin.h"
@@ -53,7 +54,7 @@ class Attempts : public std::enable_shared_from_this<Attempts> {
   // its listing may still be called by a derived id.
   template <typename Reply>
   void Request(HandlerId id, PayloadRef payload, const RequestOptions& options, bool query,
-               Reply reply) {
+               Reply reply, internal::ReplyReader* reader) {
     id_ = id;
     timeout_ = std::min<Duration>(options.deadline - begun_, context().options.timeouts.request);
     auto done = [self = shared_from_this(), query,
@@ -66,7 +67,7 @@ class Attempts : public std::enable_shared_from_this<Attempts> {
     };
     const internal::ConnectionPin pin(connection_);
     (query ? internal::GroupCall(id, nullptr) : CallOf(id))
-        .StartRequest(*chosen_.peer, payload, options, ReplyHandler(std::move(done)));
+        .StartRequest(*chosen_.peer, payload, options, OnAnyThread(std::move(done), reader));
   }
 
   absl::StatusOr<Stream> OpenStream(HandlerId id, BytesView initial, const StreamOptions& options) {

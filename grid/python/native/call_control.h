@@ -4,6 +4,8 @@
 
 #include "grid/python/native/attachments.h"
 
+#include <boost/asio/bind_executor.hpp>
+
 #include "handlers/cancellation.h"
 #include "handlers/requester.h"
 
@@ -19,6 +21,14 @@ template <typename Peer>
 DestinationHandle DestinationOf(Peer peer) {
   const auto shared = std::make_shared<Peer>(std::move(peer));
   return std::make_shared<Destination>(shared, shared);
+}
+
+// The completion of a request, which the thread of `reader` may run. `reader` may be null.
+template <typename Completion>
+ReplyHandler OnAnyThread(Completion completion, internal::ReplyReader* reader) {
+  ReplyHandler handler(asio::bind_executor(asio::system_executor(), std::move(completion)));
+  handler.set_reader(reader);
+  return handler;
 }
 
 // In Python it is the metadata, or a pair of that and the result of TraceForNestedCalls.

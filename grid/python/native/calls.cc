@@ -60,14 +60,16 @@ CancelHandle Request(ReplyTo reply, const To& to, HandlerRef handler, const Body
                      Deadline deadline, OwnedMeta meta, const std::optional<Lent>& into) {
   const CallControl control{deadline, std::move(meta)};
   RequestOptions options = control.Options();
+  internal::ReplyReader* const reader = into.has_value() ? nullptr : reply.port->Reader();
   const auto send = [&](auto completion) {
     Buffer whole = request.has_attachment() ? request.Whole(control.Canceller()) : Buffer();
     const PayloadRef payload =
         whole.is_nil() ? PayloadRef(request.payload.view()) : std::move(whole);
     if constexpr (std::is_same_v<To, AttemptsHandle>) {
-      to->Request(handler.id, payload, options, kIsQuery, std::move(completion));
+      to->Request(handler.id, payload, options, kIsQuery, std::move(completion), reader);
     } else {
-      to->first->StartRequest(handler.id, payload, options, ReplyHandler(std::move(completion)));
+      to->first->StartRequest(handler.id, payload, options,
+                              OnAnyThread(std::move(completion), reader));
     }
   };
   into.has_value() ? send(ReplyInto(std::move(reply), *into, control, options))

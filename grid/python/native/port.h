@@ -11,6 +11,7 @@
 
 #include <mutex>
 
+#include "handlers/internal/reply_reader.h"
 #include "handlers/internal/steady_condition.h"
 
 namespace grid::python {
@@ -33,6 +34,7 @@ class Port {
     filled_.notify_one();
   }
   std::vector<Event> Take() {
+    reader_.Offer(nullptr, 0);  // if Wait has not run, because an idle port must not keep a link
     // Clear the signal first, so that a later event sets it again.
     if (eventfd_t signals = 0; descriptor_ >= 0) eventfd_read(descriptor_, &signals);
     const std::lock_guard lock(mutex_);
@@ -44,7 +46,10 @@ class Port {
     if (descriptor_ < 0) descriptor_ = eventfd(events_.empty() ? 0 : 1, EFD_CLOEXEC | EFD_NONBLOCK);
     return descriptor_;
   }
+  // For a request whose thread calls Wait next. Null if the port is read by its descriptor.
+  internal::ReplyReader* Reader() { return descriptor_ < 0 ? reader_.ForThisThread() : nullptr; }
   void Wait(Period limit) {
+    reader_.Run();
     std::unique_lock lock(mutex_);
     filled_.wait_for(lock, limit, [this] { return !events_.empty(); });
   }
@@ -55,6 +60,7 @@ class Port {
 
  private:
   int descriptor_ = -1;  // only the reader sets it
+  internal::ReplyReader reader_;
   std::mutex mutex_;
   internal::SteadyCondition filled_;
   std::vector<Event> events_;

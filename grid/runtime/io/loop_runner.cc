@@ -1,6 +1,5 @@
 #include "grid/runtime/io/loop_runner.h"
 
-#include <sched.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
@@ -16,7 +15,7 @@ namespace {
 
 constexpr Duration kAtOnce{1};
 
-constinit std::atomic<int> running_loops = 0;  // of the process
+constinit std::atomic<int> polling_threads = 0;  // of the process
 
 bool IsAway(uint64_t trips) { return trips % 2 == 1; }
 
@@ -28,14 +27,14 @@ struct PollResult {
   TimePoint end;  // when the last poll began, so without the time of the events
 };
 
-// Polls until it has run events, or `budget` has passed since `begin`. `pause` runs before each poll.
+// Polls until it has run events, or `budget` has passed since `begin`. Before each poll, `pause` gets the
+// number of earlier ones, and returns the time.
 template <typename Pause>
 PollResult PollForEvents(boost::asio::io_context& io, TimePoint begin, Duration budget,
                          LoopMeter& meter, Pause pause) {
   PollResult result{.end = begin};
-  while (!result.found && !io.stopped() && result.end - begin < budget) {
-    pause();
-    const TimePoint now = std::chrono::steady_clock::now();
+  for (int round = 0; !result.found && !io.stopped() && result.end - begin < budget; ++round) {
+    const TimePoint now = pause(round);
     meter.AddPolling(std::min(now - std::exchange(result.end, now), kLongestPollRound));
     result.found = io.poll() > 0;
   }
@@ -44,6 +43,9 @@ PollResult PollForEvents(boost::asio::io_context& io, TimePoint begin, Duration 
 
 }  // namespace
 
+LoopRunner::PollingThread::PollingThread() { ++polling_threads; }
+LoopRunner::PollingThread::~PollingThread() { --polling_threads; }
+
 LoopRunner::LoopRunner(boost::asio::io_context& io, std::chrono::microseconds poll_budget,
                        double quota_cores, std::function<void(std::string_view)> log)
     : io_(io), poll_budget_(poll_budget), quota_cores_(quota_cores), log_(std::move(log)) {}
@@ -51,7 +53,7 @@ LoopRunner::LoopRunner(boost::asio::io_context& io, std::chrono::microseconds po
 void LoopRunner::Start() {
   guard_.emplace(io_.get_executor());
   first_ = internal::NamedThread("grid-io", [this] { Serve(/*has_loop=*/true); });
-  ++running_loops;
+  counted_.emplace();
 }
 
 void LoopRunner::Stop() {
@@ -60,10 +62,8 @@ void LoopRunner::Stop() {
     if (stopping_.exchange(true)) return;
   }
   io_.stop();
-  if (first_.joinable()) {
-    first_.join();
-    --running_loops;
-  }
+  if (first_.joinable()) first_.join();
+  counted_.reset();
   if (second_.joinable()) second_.join();
   if (timer_ >= 0) close(timer_);
   guard_.reset();
@@ -124,7 +124,7 @@ bool LoopRunner::RunLoop() {
 }
 
 bool LoopRunner::HasQuotaToPoll() const {
-  return running_loops.load(std::memory_order_relaxed) + 1 <= quota_cores_;
+  return polling_threads.load(std::memory_order_relaxed) + 1 <= quota_cores_;
 }
 
 void LoopRunner::CountRead(uint64_t bytes) {
@@ -136,15 +136,10 @@ void LoopRunner::CountRead(uint64_t bytes) {
 }
 
 void LoopRunner::RunAwake() {
-  // The thread that makes the next call may wait for this core.
-  const auto yield = [this] {
-    const TimePoint begin = std::chrono::steady_clock::now();
-    sched_yield();
-    poll_trial_.AddYield(begin, std::chrono::steady_clock::now());
-  };
+  const auto pause = [this](int round) { return poll_trial_.Pause(round); };
   while (Polls() && !io_.stopped()) {
     const TimePoint begin = std::chrono::steady_clock::now();
-    if (!PollForEvents(io_, begin, PollTrial::kBudget, meter_, yield).found) io_.run_one();
+    if (!PollForEvents(io_, begin, PollTrial::kBudget, meter_, pause).found) io_.run_one();
   }
 }
 
@@ -204,7 +199,8 @@ void RunPolling(boost::asio::io_context& io, std::chrono::microseconds budget, P
   while (!io.stopped()) {
     const TimePoint begin = std::chrono::steady_clock::now();
     if (history.ShouldPoll(begin)) {
-      const auto [found, end] = PollForEvents(io, begin, budget, meter, [] {});
+      const auto [found, end] = PollForEvents(io, begin, budget, meter,
+                                              [](int) { return std::chrono::steady_clock::now(); });
       if (found) {
         history.Found(begin, end);
         continue;

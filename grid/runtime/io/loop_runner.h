@@ -110,6 +110,14 @@ class LoopRunner final : private BlockingTurns {
     ~Work() = default;
   };
 
+  // Counts a thread that may poll, for as long as it exists.
+  struct PollingThread {
+    PollingThread();
+    PollingThread(const PollingThread&) = delete;
+    PollingThread& operator=(const PollingThread&) = delete;
+    ~PollingThread();
+  };
+
   // `log` gets a line for each exception that leaves io_context::run, on either thread.
   // `quota_cores` is the CPU quota of the process.
   LoopRunner(boost::asio::io_context& io, std::chrono::microseconds poll_budget, double quota_cores,
@@ -127,6 +135,11 @@ class LoopRunner final : private BlockingTurns {
 
   // On the loop, after each read of a connection. The throughput shows whether polling pays.
   void CountRead(uint64_t bytes);
+  // On the loop. Whether the thread is about to leave it, and will poll when it is back.
+  bool LeavesWhilePolling() const { return work_ != nullptr && Polls(); }
+  // Any thread. Whether the quota has a core for each PollingThread of the process, and one more. Otherwise
+  // polls could use it up, and the kernel would stall the process for longer than a trial can notice.
+  bool HasQuotaToPoll() const;
 
   // Any thread. Makes the loop count a run once its present event is over, ahead of all that wait.
   void Probe() { io_.stop(); }
@@ -141,9 +154,6 @@ class LoopRunner final : private BlockingTurns {
   void Serve(bool has_loop);
   // False: the runner stops. Otherwise the other thread has taken the loop.
   bool RunLoop();
-  // Whether the quota has a core for each I/O thread of the process, and one more. Otherwise polls could
-  // use it up, and the kernel would stall the process for longer than a trial can notice.
-  bool HasQuotaToPoll() const;
   bool Polls() const { return poll_trial_.polls() && HasQuotaToPoll(); }
   // Returns when the io_context is stopped, or the trial has ended its polling.
   void RunAwake();
@@ -166,6 +176,7 @@ class LoopRunner final : private BlockingTurns {
   const std::function<void(std::string_view)> log_;
   std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> guard_;
   LoopMeter meter_;
+  std::optional<PollingThread> counted_;
   std::thread first_, second_;
   std::atomic<int> thread_id_{0};
 

@@ -10,9 +10,11 @@
 // It counts the bytes of both directions, because polling can break batches into more messages that
 // carry less.
 //
-// It has no timer and no clock, so an idle thread pays nothing. Not thread-safe.
+// It has no timer, so an idle thread pays nothing. Not thread-safe.
 #ifndef GRID_GRID_RUNTIME_IO_POLL_TRIAL_H_
 #define GRID_GRID_RUNTIME_IO_POLL_TRIAL_H_
+
+#include <sched.h>
 
 #include <algorithm>
 #include <chrono>
@@ -50,6 +52,20 @@ class PollTrial {
     Advance(end);
   }
 
+  // Between two polls, of which `round` have gone before. Returns the time. It yields, because the thread
+  // that is waited for may need this core; but seldom, because a yield costs as much as a poll.
+  TimePoint Pause(int round) {
+    const TimePoint begin = std::chrono::steady_clock::now();
+    if (round % kPollsPerYield != 0) {
+      Advance(begin);
+      return begin;
+    }
+    sched_yield();
+    const TimePoint end = std::chrono::steady_clock::now();
+    AddYield(begin, end);
+    return end;
+  }
+
   // Ends the present phase if its time is over.
   void Advance(TimePoint now) {
     if (now < end_) return;
@@ -65,6 +81,7 @@ class PollTrial {
  private:
   enum class Phase : uint8_t { kResting, kSleeping, kPolling };
 
+  static constexpr int kPollsPerYield = 8;
   // A thread that gains polls for 32 windows of 33. One that does not polls for one in 256.
   static constexpr int kBestScore = 5, kWorstScore = -8;
 

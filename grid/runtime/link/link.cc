@@ -120,7 +120,10 @@ Link::Link(const LinkConfig& config, internal::ManagerContext& context, IoLoop& 
       compressor_(config_.session.codec, config_.session.extensions, *context_.pool,
                   session_.payload_limit()),
       transport_(std::move(transport)),
-      writes_directly_(config_.direct_writes && transport_->CanWriteDirectly()) {
+      writes_directly_(config_.direct_writes && transport_->CanWriteDirectly()),
+      // An interceptor's report is code of the program. A loan must expire in real time.
+      lends_input_(runner_ != nullptr && context.client_interceptors.empty() &&
+                   context.clock == RealClock()) {
   // Other threads may find the link before Start, and must not write to it then.
   Hold();
 }
@@ -151,13 +154,14 @@ void Link::Start(Buffer first, bool writing) {
 void Link::BeginEvent() {
   GRID_INVARIANT(loop_.RunningHere() || loop_.DrivenByThisThread());
   Hold();
+  if (borrower_ != nullptr) RecallInput();
   internal::WakeBatch::Begin();
   now_ = context_.clock->Now();
   if (!std::exchange(in_event_, true)) event_began_ = now_;
   session_.SetTime(now_);
 }
 
-void Link::EndEvent(bool last) {
+void Link::EndEvent(bool last, bool of_read) {
   if (!held_.empty()) StartHeldCalls();
   RunReady();
   in_event_ = false;
@@ -171,6 +175,7 @@ void Link::EndEvent(bool last) {
   // preempts this thread should find the lock free for its next call.
   if (session_.output_bytes() != 0) internal::WakeBatch::End();
   Settle();
+  if (of_read && loan_.IsWanted()) LendInput();
   if (last && writes_directly_) loop_.lock().Release();
   internal::WakeBatch::End();
 }
@@ -222,9 +227,11 @@ void Link::OnReadEnd() {
     const uint64_t bytes = counters_.bytes_in.Get() + counters_.bytes_out.Get();
     runner_->CountRead(bytes - std::exchange(bytes_reported_, bytes));
   }
-  if (in_event_) return EndEvent(/*last=*/true);
+  if (in_event_) return EndEvent(/*last=*/true, /*of_read=*/true);
   bulk_input_at_.store(Now(), std::memory_order_relaxed);  // the bytes have completed no message
 }
+
+bool Link::PostponesRead() const { return runner_ != nullptr && runner_->LeavesWhilePolling(); }
 
 void Link::OnWritten() {
   Hold();
@@ -249,6 +256,7 @@ void Link::OnClosed(CloseCause cause, std::string_view detail) {
   loop_.Post([self = std::move(self_)] {
     self->timer_.reset();
     self->stall_timer_.reset();
+    self->loan_timer_.reset();
     self->transport_.reset();
     // A handler may keep the link for long, but must not keep the memory of other calls.
     if (self->session_.writing()) self->FinishWrite();
@@ -550,6 +558,7 @@ absl::Status Link::CountShed(Shed why, const HandlerEntry& entry) {
 void Link::Down(const absl::Status& status, std::string_view cause) {
   if (down_) return;
   Hold();
+  if (borrower_ != nullptr) RecallInput();
   // The state first, so that whatever the completions start finds a link that is down.
   down_ = true;
   program_calls_.reset();

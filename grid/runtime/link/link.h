@@ -9,6 +9,7 @@
 //   loop thread:   OnMessage -> session -> completions, handlers -> Flush -> transport.Write
 //   other threads: Post(task) -> woken once per batch -> session -> Flush
 //                  or, if no other call is in flight: session -> transport (link_direct.cc)
+//                  and a blocking caller may read its response: transport -> session (link_loan.cc)
 //
 // Functions must be called on the loop's thread, unless they say otherwise.
 #ifndef GRID_GRID_RUNTIME_LINK_LINK_H_
@@ -37,6 +38,7 @@
 #include "grid/runtime/link/call_cancellation.h"
 #include "grid/runtime/link/caller_pace.h"
 #include "grid/runtime/link/held_calls.h"
+#include "grid/runtime/link/input_loan.h"
 #include "grid/runtime/link/link_owner.h"
 #include "grid/runtime/link/manager_context.h"
 #include "grid/runtime/link/payload_compressor.h"
@@ -45,6 +47,7 @@
 #include "grid/runtime/scheduler/worker_pool.h"
 #include "grid/transport/transport.h"
 #include "handlers/completion.h"
+#include "handlers/internal/reply_reader.h"
 #include "handlers/requester.h"
 
 namespace grid {
@@ -180,6 +183,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   const PayloadCompressor& compressor() const { return compressor_; }
 
  private:
+  class Borrower;
   class Event;
 
   // TransportHandler
@@ -187,6 +191,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   MessagePlace Place(BytesView begun, size_t size) override;
   void OnPlacedMessage(BytesView head, BytesView tail) override;
   void OnReadEnd() override;
+  bool PostponesRead() const override;
   void OnWritten() override;
   void OnClosed(CloseCause cause, std::string_view detail) override;
   // SessionHost
@@ -221,6 +226,12 @@ class Link final : public std::enable_shared_from_this<Link>,
   void WriteDirectly(std::unique_lock<LoopLock> lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   bool NeedsEvent() const;
   void AfterDirectWrite(bool written);
+  // link_loan.cc
+  InputLoan::Step StepOfCall(const CallArgs& args, const ReplyHandler& handler, TimePoint now);
+  bool HasNoCalls() const;
+  void LendInput();
+  void RecallInput();
+  void OnLoanTimer();
 
   void StartDeferredCalls();
   // Calls that are held while the link is full.
@@ -232,8 +243,8 @@ class Link final : public std::enable_shared_from_this<Link>,
   void Settle();
   void PostEvent();
   void BeginEvent();
-  // `last`: the thread returns to its io_context next.
-  void EndEvent(bool last);
+  // `last`: the thread returns to its io_context next. `of_read`: it is inside OnReadEnd.
+  void EndEvent(bool last, bool of_read = false);
   void Flush();
   bool Write(std::span<const MessageParts> messages);
   bool WriteOne(MessageParts message);
@@ -268,6 +279,10 @@ class Link final : public std::enable_shared_from_this<Link>,
   const PayloadCompressor compressor_;
   std::unique_ptr<Transport> transport_;
   const bool writes_directly_;
+  const bool lends_input_;
+  InputLoan loan_;
+  std::shared_ptr<internal::ReplyReader::Source> borrower_;  // null in InputLoan's state kOwn
+  std::optional<LoopTimer> loan_timer_;
   TaskQueue tasks_;
   WorkerTasks for_workers_;  // until the event ends
 

@@ -39,8 +39,12 @@ bool Link::TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
   if (counters_.outgoing_requests.Get() != 0 && !slow) return false;
   std::unique_lock<LoopLock> lock = LockIfQuiet(args.payload);
   if (!lock || (cancellation != nullptr && cancellation->cancelled())) return false;
+  const TimePoint now = context_.clock->Now();
+  const InputLoan::Step step = StepOfCall(args, handler, now);
+  if (step == InputLoan::Step::kPost) return false;
+  internal::ReplyReader* const reader = handler.reader();
   PendingCall* const call = handler.Release();
-  const absl::StatusOr<uint64_t> started = session_.StartCall(args, call, context_.clock->Now());
+  const absl::StatusOr<uint64_t> started = session_.StartCall(args, call, now);
   if (!started.ok()) {
     lock.unlock();
     if (args.payload.attached_bytes() != 0)
@@ -49,6 +53,7 @@ bool Link::TryCallDirectly(const CallArgs& args, ReplyHandler& handler,
     return true;
   }
   if (cancellation != nullptr) cancellation->mux_id = *started;
+  if (step == InputLoan::Step::kWriteAndRead) reader->Offer(borrower_, *started);
   WriteDirectly(std::move(lock));
   if (paced) pace_.OnWritten(context_.clock->Now());
   return true;

@@ -101,7 +101,9 @@ class WatchedReply final : public ReplyOperation, public RecyclingNew<WatchedRep
       : ReplyOperation(completion.cancellation_slot()),
         completion_(std::move(completion)),
         out_(options.response_metadata),
-        attachment_into_(options.attachment_into) {}
+        attachment_into_(options.attachment_into) {
+    reader = completion_.reader();
+  }
 
   ParentWatch& parent() { return parent_; }
 

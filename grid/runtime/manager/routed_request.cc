@@ -12,6 +12,7 @@
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/runtime/manager/peer.h"
 #include "grid/runtime/manager/start_call.h"
+#include "handlers/internal/reply_reader.h"
 #include "handlers/internal/status_text.h"
 
 namespace grid::internal {
@@ -125,6 +126,7 @@ ReplyHandler RoutedRequest::AddAttempt(std::shared_ptr<Peer> peer, bool hedge) {
 void RoutedRequest::Launch(std::shared_ptr<Peer> peer, bool hedge) {
   Peer& to = *peer;
   ReplyHandler attempt = AddAttempt(std::move(peer), hedge);
+  attempt.set_reader(completion_.reader());
   route_->Send(to, Share(payload_, *core_->context().pool), options_, std::move(attempt));
 }
 
@@ -297,6 +299,9 @@ void RoutedRequest::Fail(const absl::Status& why) {
 }
 
 void CompleteAt(const Peer& peer, ReplyHandler completion, absl::StatusOr<Buffer> outcome) {
+  if (outcome.ok() && completion.reader() != nullptr && completion.reader()->IsOfThisThread()) {
+    return completion.Reply(peer.home().loop().io(), peer.pool(), *std::move(outcome));
+  }
   Link* const link = peer.LinkFor(completion);
   if (link == nullptr) {
     if (!outcome.ok()) return FailLater(peer.home(), std::move(completion), outcome.status());

@@ -138,6 +138,7 @@ class FirstAttempt final : public ReplyOperation, public RecyclingNew<FirstAttem
         meta_(options.meta(), &peer.pool()),
         options_(options),
         completion_(std::move(completion)) {
+    reader = completion_.reader();
     if (subroute != nullptr) subroute_ = *subroute;
     const ManagerContext& context = peer.core()->context();
     const Link* const here = peer.LinkHere();

@@ -1,0 +1,89 @@
+// InputLoan: decides when a link lends its input to the threads that make lone blocking calls on it.
+//
+//            kStreak quick calls: Lend        OnCall
+//   kOwn ─────────────────────────────▶ kLent ──────▶ kReading
+//     ▲                                   │   ◀──────    │
+//     └───────────── OnRecall ────────────┴─ OnResponse ─┘
+//
+// In kLent no thread reads, so other input can wait until the expiry. A loan that has made input wait, or
+// was too short to pay for itself, therefore postpones the next one by kPenalty calls.
+//
+// Not thread-safe, except for `expiry`.
+#ifndef GRID_GRID_RUNTIME_LINK_INPUT_LOAN_H_
+#define GRID_GRID_RUNTIME_LINK_INPUT_LOAN_H_
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+
+#include "grid/base/clock.h"
+#include "grid/base/invariant.h"
+
+namespace grid {
+
+class InputLoan {
+ public:
+  enum class State : uint8_t { kOwn, kLent, kReading };
+  // What the thread that starts a call does.
+  enum class Step : uint8_t {
+    kWrite,         // the I/O thread reads the response
+    kWriteAndRead,  // then OnResponse, unless it leaves the response to the I/O thread
+    kPost,          // the I/O thread starts the call, and recalls the input
+  };
+
+  static constexpr int kStreak = 32;
+  static constexpr int kPenalty = 1024;
+  // From the start of one quick call to that of the next. At a lower rate, the timer of the expiry costs
+  // more than the loan saves.
+  static constexpr Duration kQuickGap = std::chrono::microseconds(300);
+  // From the start of the last call to the expiry.
+  static constexpr Duration kTerm = std::chrono::milliseconds(1);
+
+  State state() const { return state_; }
+  // When the I/O thread recalls the input at the latest.
+  TimePoint expiry() const { return called_at_.load(std::memory_order_relaxed) + kTerm; }
+
+  // `may_read`: the call is the link's only one, and its thread could read the response.
+  Step OnCall(bool may_read, TimePoint now) {
+    const bool quick = may_read && now <= called_at_.load(std::memory_order_relaxed) + kQuickGap;
+    if (may_read) called_at_.store(now, std::memory_order_relaxed);
+    if (state_ == State::kOwn) {
+      calls_ = quick ? std::min(calls_ + 1, kStreak) : std::min(calls_, 0);
+      return Step::kWrite;
+    }
+    if (state_ == State::kReading || !quick) return Step::kPost;
+    state_ = State::kReading;
+    return Step::kWriteAndRead;
+  }
+
+  bool IsWanted() const { return state_ == State::kOwn && calls_ == kStreak; }
+  // The input has been lent, or that has failed and OnRecall follows.
+  void Lend() {
+    GRID_INVARIANT(IsWanted());
+    state_ = State::kLent;
+    calls_ = 0;
+  }
+
+  void OnResponse() {
+    GRID_INVARIANT(state_ == State::kReading);
+    state_ = State::kLent;
+    calls_ = std::min(calls_ + 1, kStreak);
+  }
+
+  void OnRecall(bool input_has_waited) {
+    GRID_INVARIANT(state_ != State::kOwn);
+    state_ = State::kOwn;
+    calls_ = input_has_waited || calls_ < kStreak ? -kPenalty : 0;
+  }
+
+ private:
+  State state_ = State::kOwn;
+  int calls_ =
+      0;  // in kOwn the quick calls in a row, less any penalty; otherwise those of the loan
+  std::atomic<TimePoint> called_at_{};
+};
+
+}  // namespace grid
+
+#endif  // GRID_GRID_RUNTIME_LINK_INPUT_LOAN_H_
