@@ -114,9 +114,8 @@ class QuorumStream {
 
   // Call this before you wait for the `release` of the attachments of the first `messages` writes, also
   // after Finish. A target that still uses one of them after a quorum has released all is dropped as
-  // a straggler, in the time that grid/docs/limits.md gives. It does not wait.
-  // An upload without a write for one to two Timeouts::request does this
-  // by itself.
+  // a straggler, in the time that grid/docs/limits.md gives. It does not wait. An upload without a write
+  // for one to two Timeouts::request does this by itself.
   void Reclaim(size_t messages = SIZE_MAX) { internal::ReclaimFromUpload(upload_, messages); }
 
   // Cancels all targets that have not ended, also after Finish.

@@ -294,6 +294,8 @@ class Session {
     return mux.peer_reads_pieces ? std::min<size_t>(payload_limit(), config_.extensions.fragments)
                                  : payload_limit();
   }
+  // How many bytes of unfragmented messages all streams together can send without waiting for the output.
+  size_t SureRoomForStreams() const;
   // Sends the next piece of a message, which ends it if `last`. `*sent`: how many bytes of
   // `payload` have been sent; what is sent now is added. kNoCredit: call it again for the rest
   // after OnSendable. kNoPieces: the peer does not read this stream in pieces.

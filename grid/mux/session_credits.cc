@@ -81,6 +81,12 @@ bool Session::WaitForOutput(StreamMux* mux, size_t payload) {
   return true;
 }
 
+// Half of the level at which WaitForOutput waits, because the messages themselves lower the backlog's limit.
+size_t Session::SureRoomForStreams() const {
+  const size_t room = std::min(share_.BacklogLimit() / 8, config_.max_output_bytes / 4);
+  return room - std::min(room, output_.other_bytes());
+}
+
 // Those that waited for room in the output, once half of what they may fill is free.
 void Session::ResumeWaiters() {
   const auto is_free = [&](Room room) {

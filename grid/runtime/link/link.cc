@@ -121,9 +121,8 @@ Link::Link(const LinkConfig& config, internal::ManagerContext& context, IoLoop& 
                   session_.payload_limit()),
       transport_(std::move(transport)),
       writes_directly_(config_.direct_writes && transport_->CanWriteDirectly()),
-      // An interceptor's report is code of the program. A loan must expire in real time.
-      lends_input_(runner_ != nullptr && context.client_interceptors.empty() &&
-                   context.clock == RealClock()) {
+      // A loan must expire in real time.
+      lends_input_(runner_ != nullptr && context.clock == RealClock()) {
   // Other threads may find the link before Start, and must not write to it then.
   Hold();
 }
@@ -289,6 +288,10 @@ void Link::Settle() {
   // No write is left whose end would release them.
   if (!held_.empty() && unwritten != 0 && !writing_) PostEvent();
   ArmTimer();
+  // Renew the room only once a stream has asked for it, and no task waits with messages that have taken some.
+  if (room_ahead_.load(std::memory_order_relaxed) != 0 && tasks_.empty())
+    room_ahead_.store(static_cast<int64_t>(session_.SureRoomForStreams()),
+                      std::memory_order_relaxed);
   if (program_calls_ != nullptr && session_.ProgramDrained()) program_calls_.reset();
   if (!drained_ && session_.Drained()) {
     drained_ = true;

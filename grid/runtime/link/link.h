@@ -149,6 +149,11 @@ class Link final : public std::enable_shared_from_this<Link>,
     return session_;
   }
   void Changed();
+  // Any thread. Whether a stream may complete the write of `bytes` before the session has them.
+  bool TakeRoomAhead(size_t bytes) {
+    const auto size = static_cast<int64_t>(bytes);
+    return room_ahead_.fetch_sub(size, std::memory_order_relaxed) >= size;
+  }
   // Calls a completion handler after the caller has returned: at the end of the present event,
   // before the output of that event is written, or else in an event of its own. Also while the link
   // goes down.
@@ -312,6 +317,7 @@ class Link final : public std::enable_shared_from_this<Link>,
   uint64_t stall_progress_ = 0;
   TimePoint stall_since_;
   std::atomic<bool> stalled_{false};
+  std::atomic<int64_t> room_ahead_{0};
   CallerPace pace_;
   std::atomic<DrainScope> peer_drain_{config_.peer_drain};
   std::atomic<bool> asked_to_stay_{false};

@@ -132,8 +132,12 @@ bool StreamEnd::WriteAhead(std::unique_lock<internal::LightMutex>& lock, Payload
   if (compression_.enabled || message.in_pieces() || payload.attached_bytes() != 0) return false;
   writes_ahead_.store(true, std::memory_order_relaxed);
   const bool first = outbox_.empty();
-  if (end_.has_value() || send_closed_ || !outbox_.Put(NotNil(payload).view(), *pool_))
+  if (end_.has_value() || send_closed_) return false;
+  if (payload.size() > StreamOutbox::kSmallMessageBytes &&
+      !(outbox_.Fits(payload.size()) && link_ != nullptr && link_->TakeRoomAhead(payload.size()))) {
     return false;
+  }
+  if (!outbox_.Put(NotNil(payload).view(), *pool_)) return false;
   lock.unlock();
   if (!first) return true;
   Run([](StreamEnd& self, Session* session, StreamMux* mux) {

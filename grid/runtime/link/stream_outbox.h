@@ -37,6 +37,9 @@ class StreamOutbox {
  public:
   // A block of 32 KiB fits with its header. A larger message may be sent in fragments.
   static constexpr size_t kMaxMessageBytes = 33 << 10;
+  // A larger message also needs room at the link. Otherwise many streams would fill the pool for a frozen
+  // peer, and calls would overtake their completed writes.
+  static constexpr size_t kSmallMessageBytes = 8 << 10;
   // What one loan may amount to, including the lengths.
   static constexpr size_t kMaxLoanBytes = 64 << 10;
 

@@ -1,12 +1,19 @@
 // Blocking writes that don't wait for the I/O thread, mixed with those that do.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <boost/asio/use_future.hpp>
+#include <chrono>
+#include <future>
 #include <random>
 #include <thread>
+#include <vector>
 
 #include "grid/manager.h"
+#include "grid/runtime/io/io_loop.h"
+#include "grid/runtime/manager/manager_core.h"
 #include "handlers/stream_handler.h"
+#include "tests/live/default_pair.h"
 #include "tests/live/own_address.h"
 
 namespace grid::live {
@@ -66,6 +73,48 @@ TEST(BlockingWritesThreads, AllMessagesArriveInOrder_AndBeforeTheEnd) {
       });
     }
   }
+}
+
+// Each stream has a loan from before the peer has stopped reading.
+TEST(BlockingWritesThreads, ManyStreamsToAFrozenPeerCompleteNoMoreThanTheLinkHolds) {
+  constexpr size_t kOutput = 1 << 20, kStreams = 200;
+  DefaultPair pair(
+      {.sockets = {.receive_buffer_bytes = 16 << 10}},
+      {.limits = {.max_output_bytes = kOutput}, .sockets = {.send_buffer_bytes = 16 << 10}});
+  const auto serve = [](int, auto& stream, RequestContext&) -> asio::awaitable<absl::Status> {
+    co_await stream.Read();
+    co_await stream.Write("");
+    co_return co_await stream.Results([](const std::string&) { return absl::OkStatus(); });
+  };
+  ASSERT_TRUE(kMixed.Register(*pair.server, serve).ok());
+  pair.Connect();
+  std::vector<TypedStream<std::string, std::string>> streams;
+  for (size_t i = 0; i < kStreams; ++i) {
+    auto& stream = streams.emplace_back(kMixed.Open(pair.peer, 0).value());
+    ASSERT_TRUE(stream.WriteBlocking("").ok() && stream.ReadBlocking().ok());
+    ASSERT_TRUE(stream.WriteBlocking("").ok());
+  }
+  std::promise<void> frozen, thaw;
+  internal::CoreAccess::Of(*pair.server)
+      ->context()
+      .loops->at(0)
+      .Post([&, thawed = thaw.get_future()] {
+        frozen.set_value();
+        thawed.wait();
+      });
+  frozen.get_future().wait();
+  const std::string item(30'000, 'x');
+  std::vector<std::future<absl::Status>> writes;
+  for (auto& stream : streams) writes.push_back(stream.Write(item, asio::use_future));
+  // This completes behind the writes that have completed at once.
+  pair.peer.RequestBlocking(HandlerId{10}, {}, {.timeout = std::chrono::milliseconds(50)})
+      .IgnoreError();
+  const auto completed = std::ranges::count_if(writes, [](const auto& write) {
+    return write.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
+  });
+  thaw.set_value();
+  EXPECT_LE(static_cast<size_t>(completed) * item.size(), kOutput);
+  for (auto& write : writes) EXPECT_EQ(write.get(), absl::OkStatus());
 }
 
 }  // namespace
