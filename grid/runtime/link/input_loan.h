@@ -5,8 +5,9 @@
 //     ▲                                   │   ◀──────    │
 //     └───────────── OnRecall ────────────┴─ OnResponse ─┘
 //
-// In kLent no thread reads, so other input can wait until the expiry. A loan that has made input wait, or
-// was too short to pay for itself, therefore postpones the next one by kPenalty calls.
+// A loan that other input has ended, or that was too short to pay for itself, postpones the next one by
+// kPenalty calls. In kLent no thread reads, so such input can wait until the expiry. The penalty for that
+// doubles each time, until a loan has ended well.
 //
 // Not thread-safe, except for `expiry`.
 #ifndef GRID_GRID_RUNTIME_LINK_INPUT_LOAN_H_
@@ -16,6 +17,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <utility>
 
 #include "grid/base/clock.h"
 #include "grid/base/invariant.h"
@@ -33,7 +35,7 @@ class InputLoan {
   };
 
   static constexpr int kStreak = 32;
-  static constexpr int kPenalty = 1024;
+  static constexpr int kPenalty = 1024, kMostPenalty = 256 * kPenalty;
   // From the start of one quick call to that of the next. At a lower rate, the timer of the expiry costs
   // more than the loan saves.
   static constexpr Duration kQuickGap = std::chrono::microseconds(300);
@@ -71,13 +73,21 @@ class InputLoan {
     calls_ = std::min(calls_ + 1, kStreak);
   }
 
-  void OnRecall(bool input_has_waited) {
+  void OnRecall(bool has_input) {
     GRID_INVARIANT(state_ != State::kOwn);
+    if (has_input && state_ == State::kLent) {
+      calls_ = -std::exchange(penalty_of_wait_, std::min(2 * penalty_of_wait_, kMostPenalty));
+    } else if (has_input || calls_ < kStreak) {
+      calls_ = -kPenalty;
+    } else {
+      calls_ = 0;
+      penalty_of_wait_ = kPenalty;
+    }
     state_ = State::kOwn;
-    calls_ = input_has_waited || calls_ < kStreak ? -kPenalty : 0;
   }
 
  private:
+  int penalty_of_wait_ = kPenalty;
   State state_ = State::kOwn;
   int calls_ =
       0;  // in kOwn the quick calls in a row, less any penalty; otherwise those of the loan

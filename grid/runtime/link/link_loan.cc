@@ -86,7 +86,7 @@ void Link::LendInput() {
   if (down_ || writing_ || event_posted_ || !tasks_.empty() || !HasNoCalls()) return;
   loan_.Lend();
   std::shared_ptr<LentInput> input = transport_->LendInput();
-  if (input == nullptr) return loan_.OnRecall(/*input_has_waited=*/false);
+  if (input == nullptr) return loan_.OnRecall(/*has_input=*/false);
   borrower_ = std::make_shared<Borrower>(shared_from_this(), std::move(input));
   if (!loan_timer_.has_value())
     loan_timer_.emplace(loop_.io(), *context_.clock, [this] { OnLoanTimer(); });

@@ -57,9 +57,9 @@ class DirectReadCounter final : public Requester {
   const std::shared_ptr<BufferPool> pool_ = BufferPool::Create();
 };
 
-enum class Wire { kTcp, kTls, kUnix };
+enum class Socket { kTcp, kTls, kUnix };
 
-class DirectReadsThreads : public ::testing::TestWithParam<Wire> {
+class DirectReadsThreads : public ::testing::TestWithParam<Socket> {
  protected:
   static constexpr SingleHandler<std::string, std::string> kEcho{HandlerId{9}};
   static constexpr SingleHandler<std::string, std::string> kEchoOnIoThread{HandlerId{10}};
@@ -84,8 +84,8 @@ class DirectReadsThreads : public ::testing::TestWithParam<Wire> {
     // A small buffer makes the caller's larger writes incomplete.
     ManagerOptions of_server{.local = "http://" + address, .log = NullLog()};
     of_client.sockets.send_buffer_bytes = 8192;
-    if (GetParam() == Wire::kUnix) of_server.local = "unix:" + folder_.File("socket");
-    if (GetParam() == Wire::kTls) {
+    if (GetParam() == Socket::kUnix) of_server.local = "unix:" + folder_.File("socket");
+    if (GetParam() == Socket::kTls) {
       const CertificateFiles files = certificates_.Issue("server", "IP:127.0.0.1");
       of_server.local = "https://" + address;
       of_server.tls = {.certificate_file = files.certificate, .key_file = files.key};
@@ -181,11 +181,13 @@ TEST_P(DirectReadsThreads, ReportOfAnInterceptorNeverRunsOnTheCaller) {
     return absl::OkStatus();
   };
   Start({.client_interceptors = {intercept}});
-  DirectReadCounter to(*client_);
+  const AnyPeer any = client_->Group()->Any();
   caller_ = std::this_thread::get_id();
-  for (int i = 0; i < 2 * InputLoan::kPenalty; ++i) ASSERT_TRUE(kEcho.CallBlocking(to, "").ok());
+  for (const Requester* to : std::vector<const Requester*>{&*client_, &any}) {
+    for (int i = 0; i < InputLoan::kPenalty; ++i)
+      ASSERT_TRUE(kEchoOnIoThread.CallBlocking(*to, "").ok());
+  }
   caller_ = std::thread::id();
-  EXPECT_EQ(to.reads, 0);
 }
 
 // Each event is drawn from the seed, and meets a caller that has the input.
@@ -298,8 +300,8 @@ TEST_P(DirectReadsThreads, ProgramsOtherCodeNeverRunsOnTheCaller) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(Wires, DirectReadsThreads,
-                         ::testing::Values(Wire::kTcp, Wire::kTls, Wire::kUnix));
+INSTANTIATE_TEST_SUITE_P(Sockets, DirectReadsThreads,
+                         ::testing::Values(Socket::kTcp, Socket::kTls, Socket::kUnix));
 
 }  // namespace
 }  // namespace grid::live

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 
@@ -31,6 +32,13 @@ class InputLoanTest : public ::testing::Test {
     return calls;
   }
 
+  void Serve(int calls) {
+    for (int i = 0; i < calls; ++i) {
+      Apply(kQuickCall);
+      Apply(kResponse);
+    }
+  }
+
   // After a loan has served `served` calls. kOwn: one quick call before the first loan is wanted.
   void Enter(State state, int served) {
     loan_.emplace();
@@ -39,10 +47,7 @@ class InputLoanTest : public ::testing::Test {
     if (state == State::kOwn) return;
     Apply(kQuickCall);
     loan_->Lend();
-    for (int i = 0; i < served; ++i) {
-      Apply(kQuickCall);
-      Apply(kResponse);
-    }
+    Serve(served);
     if (state == State::kReading) Apply(kQuickCall);
     ASSERT_EQ(loan_->state(), state);
   }
@@ -93,6 +98,21 @@ TEST_F(InputLoanTest, PauseDoesNotForgiveThePenalty) {
   Enter(State::kLent, 0);
   Apply(kRecall);
   Apply(kSlowCall);
+  EXPECT_EQ(CallsUntilWanted(), InputLoan::kStreak + InputLoan::kPenalty);
+}
+
+TEST_F(InputLoanTest, PenaltyDoublesWhileInputWaits_UntilALoanEndsWell) {
+  Enter(State::kLent, 0);
+  for (int round = 0; round < 10; ++round) {
+    Apply(kRecallWithInput);
+    const int penalty = std::min(InputLoan::kPenalty << round, InputLoan::kMostPenalty);
+    EXPECT_EQ(CallsUntilWanted(), InputLoan::kStreak + penalty);
+    loan_->Lend();
+  }
+  Serve(InputLoan::kStreak);
+  EXPECT_EQ(CallsUntilWanted(), InputLoan::kStreak);
+  loan_->Lend();
+  Apply(kRecallWithInput);
   EXPECT_EQ(CallsUntilWanted(), InputLoan::kStreak + InputLoan::kPenalty);
 }
 
