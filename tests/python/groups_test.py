@@ -109,6 +109,20 @@ def test_skip_errors_finds_the_server_that_has_it(group, shards):
         group.call(NAME, "none", skip_errors=True)
 
 
+def test_each_call_has_its_own_options(group, shards):
+    assert {group.call(NAME, shards[1].name, skip_errors=True) for _ in range(3)} == {shards[1].name}
+    with pytest.raises(grid.NotFound):
+        for _ in range(3):
+            group.call(NAME, shards[1].name)
+    with pytest.raises(grid.Unimplemented):
+        group.call(NAME, "any", subroute="absent")
+    with pytest.raises(TypeError, match="with an id"):
+        group.call("name", "any")
+    cache = group._endpoint._backend.cache
+    sizes = {(group.call(NAME, "any", hedge=1 + number / 100), len(cache))[1] for number in range(5)}
+    assert len(sizes) == 1
+
+
 @pytest.mark.parametrize("hedge", [True, 0.0005])
 def test_a_hedge_passes_a_hung_server_and_cancels_its_call(group, shards, hedge):
     pair = group.view([shard.name for shard in shards[:2]])
