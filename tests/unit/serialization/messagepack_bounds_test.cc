@@ -69,6 +69,15 @@ TEST(MessagePackBounds, AListOfDoublesMayHoldOtherForms) {
       (std::vector<double>{0.5, 1.5, -3, 0, 2.5}));
 }
 
+TEST(MessagePackBounds, AVectorNeverKeepsTheBlockOfAMuchLongerOne) {
+  for (const size_t count : {2000, 2000, 1900, 200, 1000, 2000}) {
+    const std::vector<std::string> texts(count, std::to_string(count));
+    const std::vector<std::string> received = Sent<std::vector<std::string>>(texts).value();
+    EXPECT_EQ(received, texts);
+    EXPECT_LE(received.capacity(), count + count / 8);
+  }
+}
+
 struct Linked {
   std::shared_ptr<Linked> next;
   MSGPACK_DEFINE_MAP(next);
