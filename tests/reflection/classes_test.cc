@@ -195,6 +195,19 @@ struct Second {
   std::optional<std::string> owner;
 };
 
+// Its conversion refuses what it has sent.
+struct Unreadable {
+  void msgpack_unpack(const msgpack::object&) { throw msgpack::type_error(); }
+  void msgpack_pack(auto& out) const { out.pack_int(1); }
+};
+struct Third {
+  std::vector<Unreadable> items;
+};
+struct Tree {
+  std::vector<Tree> children;
+};
+static_assert(internal::AlwaysLoads<Second>() && !internal::AlwaysLoads<Tree>());
+
 struct Cart {
   virtual ~Cart() = default;
   virtual awaitable<absl::StatusOr<size_t>> Add(std::unique_ptr<size_t> count, ActorContext&) = 0;
@@ -276,6 +289,11 @@ TEST_F(SavedTest, RollbackKeepsANewerField) {
   EXPECT_EQ(sold_, 5u);
   EXPECT_EQ(Add<First>(kAboveTheLimitOfMessages).value(), kAboveTheLimitOfMessages);
   EXPECT_EQ(Add<First>(0).value(), kAboveTheLimitOfMessages);
+}
+
+TEST_F(SavedTest, ValueThatWouldNotLoadIsNotSaved) {
+  EXPECT_TRUE(absl::IsInvalidArgument(Add<Third>(1).status()));
+  EXPECT_EQ(Add<Third>(0).value(), 0u);
 }
 
 }  // namespace grid::classes_test
