@@ -14,7 +14,7 @@ from ._errors import InvalidArgument
 from ._schemas import RESERVED_IDS
 from ._shared import Shared
 from ._types import compile_check
-from ._values import Attached, Form, Handler, Signature
+from ._values import Attached, Form, Handler, Signature, sendable
 
 Attachment = Annotated[bytes, "grid.Attachment"]  # the type of a last parameter, a result or a stream's item
 Target = TypeVar("Target")
@@ -85,9 +85,15 @@ class _AttachmentForm(Form):
         super().__init__(Shared[None] if kind == Shared[None] else Attached[None], limited=limited)
 
     def encode(self, value: Any) -> Any:
-        if value is None or type(value) in (Attached, Shared) and value.value is not None:
+        return self._pack(None), self.data_of(value)
+
+    def data_of(self, value: Any) -> Any:
+        """The second half of the body."""
+        if type(value) not in (Attached, Shared) and value is not None:
+            return _native.copy_data(sendable(value))
+        if value is None or value.value is not None:
             raise TypeError("expected the data of an attachment, or a grid.Shared whose value is None")
-        return super().encode(value if type(value) in (Attached, Shared) else Attached(None, value))
+        return super().encode(value)[1]
 
     def decode(self, body: Any) -> Any:
         decoded = super().decode(body)
@@ -138,7 +144,7 @@ class _ParametersForm(_RecordForm):
             if fields[name] is None:
                 raise InvalidArgument(f"parameter {name!r} is None", "not-sent")
         payload = self._pack(fields)
-        return payload if self._attachment is None else (payload, self._attachment.encode(value[-1])[1])
+        return payload if self._attachment is None else (payload, self._attachment.data_of(value[-1]))
 
     def decode(self, body: Any) -> list[Any]:
         payload, data = body if type(body) is tuple else (body, b"")
