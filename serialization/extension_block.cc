@@ -177,7 +177,8 @@ bool ExtensionBlock::Write(const ExtensionFields& fields) {
   return true;
 }
 
-bool ReadExtension(BytesView block, ExtensionFields* fields) {
+// Inline the readers, because each call of a class has a block for its fingerprint.
+[[gnu::flatten]] bool ReadExtension(BytesView block, ExtensionFields* fields) {
   *fields = {};
   MsgpackReader in(block);
   uint32_t count = 0;

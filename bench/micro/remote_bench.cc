@@ -46,8 +46,8 @@ struct Store {
 };
 
 template <typename Event>
-asio::awaitable<absl::Status> WriteEvents(Writer<Event>& out) {
-  const Event event{"photos/1.jpg", 4096};
+asio::awaitable<absl::Status> WriteEvents(std::string path, Writer<Event>& out) {
+  const Event event{std::move(path), 4096};
   absl::Status status;
   while (status.ok()) status = co_await out.Write(event);
   co_return status;
@@ -61,8 +61,8 @@ struct MemoryStore final : Store {
   absl::Status Put(const std::string&, uint64_t, const Bytes&) override { return absl::OkStatus(); }
   std::vector<PlainObject> List(const std::string&) override { return listing; }
   absl::Status Attach(const std::string&, const Attachment&) override { return absl::OkStatus(); }
-  asio::awaitable<absl::Status> Watch(const std::string&, Writer<PlainEvent>& out) override {
-    return WriteEvents(out);
+  asio::awaitable<absl::Status> Watch(const std::string& path, Writer<PlainEvent>& out) override {
+    return WriteEvents(path, out);
   }
   std::vector<PlainObject> listing;
 };
@@ -90,12 +90,18 @@ absl::Status RegisterBothForms(Manager& server) {
       server, [listing = MakeListing()](const ListRequest&) { return listing; }, options));
   status.Update(kAttach.Register(
       server, [](const WithAttachment<ListRequest>&) { return absl::OkStatus(); }, options));
-  status.Update(kWatch.Register(server, [](const ListRequest&, Writer<ListedEvent>& out,
-                                           RequestContext&) { return WriteEvents(out); }));
+  status.Update(
+      kWatch.Register(server, [](const ListRequest& request, Writer<ListedEvent>& out,
+                                 RequestContext&) { return WriteEvents(request.bucket, out); }));
   return status;
 }
 
-enum Load { kListing, kSmallCall, kLargeArgument, kAttachment, kStreamItem, kActorCall };
+enum Load { kListing, kSmallCall, kLargeArgument, kAttachment, kStreamItem, kActorCall, kQuorum };
+
+// The size of the argument, attachment or item. 0 selects the one that has a budget.
+size_t BytesOf(const benchmark::State& state, size_t usual) {
+  return state.range(2) == 0 ? usual : static_cast<size_t>(state.range(2));
+}
 
 template <typename Event>
 asio::awaitable<absl::Status> ReadEvents(benchmark::State& state,
@@ -105,12 +111,14 @@ asio::awaitable<absl::Status> ReadEvents(benchmark::State& state,
   co_return status;
 }
 
-asio::awaitable<absl::Status> Call(benchmark::State& state, Connection peer, Load load,
-                                   bool reflected) {
+asio::awaitable<absl::Status> Call(benchmark::State& state, Connection peer, PeerGroup group,
+                                   Load load, bool reflected) {
   absl::Status status = co_await peer.WaitConnected(std::chrono::seconds(60));
   const Remote<Store> store(peer);
-  const PutRequest put{"photos/1.jpg", 4096, Bytes(load == kSmallCall ? 16 : 1 << 20)};
-  const ListRequest list{"photos"};
+  const PutRequest put{"photos/1.jpg", 4096,
+                       Bytes(BytesOf(state, load == kSmallCall ? 16 : 1 << 20))};
+  const auto stores = As<Store>(group);
+  const ListRequest list{load == kStreamItem ? std::string(BytesOf(state, 12), 'p') : "photos"};
   const WithAttachment<ListRequest> attached{list, Attachment(put.data, nullptr)};
   if (load == kStreamItem && reflected)
     co_return co_await ReadEvents(state, store.Watch(list.bucket));
@@ -125,6 +133,9 @@ asio::awaitable<absl::Status> Call(benchmark::State& state, Connection peer, Loa
       status = co_await store.Attach(list.bucket, attached.attachment);
     if (load == kAttachment && !reflected)
       status = (co_await kAttach.Call(peer, attached)).status();
+    if (load == kQuorum && reflected)
+      status = (co_await stores.Attach.Quorum(list.bucket, attached.attachment)).status();
+    if (load == kQuorum && !reflected) status = (co_await group.Quorum(kAttach, attached)).status();
   }
   co_return status;
 }
@@ -149,7 +160,7 @@ struct Adder final : ActorOf<Sizes> {
                                            bool reflected) {
     const Recipients to = context.system().To("bench/adder/callee");
     const auto sizes = As<Sizes>(to);
-    const ListedEvent event{"photos/1.jpg", 4096};
+    const ListedEvent event{std::string(BytesOf(state, 12), 'p'), 4096};
     absl::Status status;
     while (status.ok() && state.KeepRunning()) {
       if (reflected) status = (co_await sizes.Add(event.path, event.size)).status();
@@ -187,22 +198,28 @@ void Calls(benchmark::State& state) {
   status.Update(client.AddPeer(host));
   status.Update(client.Start());
   auto work = asio::make_work_guard(io);
-  asio::co_spawn(
-      io,
-      Call(state, client.Connection(host), static_cast<Load>(state.range(0)), state.range(1) != 0),
-      [&](const std::exception_ptr&, const absl::Status& called) {
-        status.Update(called);
-        client.StopAsync([&] { server.StopAsync([&] { work.reset(); }); });
-      });
+  asio::co_spawn(io,
+                 Call(state, client.Connection(host), PeerGroup::Of(client, {host}).value(),
+                      static_cast<Load>(state.range(0)), state.range(1) != 0),
+                 [&](const std::exception_ptr&, const absl::Status& called) {
+                   status.Update(called);
+                   client.StopAsync([&] { server.StopAsync([&] { work.reset(); }); });
+                 });
   io.run();
   if (!status.ok()) state.SkipWithError(status.ToString().c_str());
 }
 
 void Forms(benchmark::internal::Benchmark* benchmark) {
-  benchmark->ArgNames({"load", "reflected"})
-      ->ArgsProduct({benchmark::CreateDenseRange(kListing, kActorCall, 1), {0, 1}});
+  benchmark->ArgNames({"load", "reflected", "bytes"})
+      ->ArgsProduct({benchmark::CreateDenseRange(kListing, kActorCall, 1), {0, 1}, {0}});
 }
 BENCHMARK(Calls)->Apply(Forms);
+BENCHMARK(Calls)
+    ->Name("Sizes")
+    ->ArgNames({"load", "reflected", "bytes"})
+    ->ArgsProduct({{kAttachment, kStreamItem, kActorCall, kQuorum}, {0, 1}, {100, 1 << 20}})
+    ->MeasureProcessCPUTime()
+    ->UseRealTime();
 // The difference between two of these leaves out the start and the end, whose cost varies a little.
 BENCHMARK(Calls)->Name("Counted")->Apply(Forms)->Iterations(20);
 BENCHMARK(Calls)->Name("Counted")->Apply(Forms)->Iterations(220);

@@ -39,9 +39,8 @@ ALLOCATIONS = {
 INSTRUCTIONS = 5200
 BATCH = 256  # calls in each iteration of that benchmark
 
-# Of a call by reflection, over those of the same call with a macro and a definition. A small call takes 1.05,
-# and the rest allows for other processors.
-REFLECTION = 1.065
+# Of a call by reflection, over those of the same call with a macro and a definition.
+REFLECTION = 1.05
 # The loads of remote_bench in their order, each with its iterations.
 REFLECTED_LOADS = {"a listing": 220, "a small call": 5020, "an argument of 1 MiB": 220, "an attachment of 1 MiB": 220,
                    "a stream's item": 5020, "an actor's call": 5020}
@@ -67,7 +66,7 @@ def allocations(settings: running.Settings) -> Iterator[Count]:
 
 
 def remote_instructions(load: int, iterations: int, reflected: bool, settings: running.Settings) -> int:
-    name = f"Counted/load:{load}/reflected:{int(reflected)}"
+    name = f"Counted/load:{load}/reflected:{int(reflected)}/bytes:0"
     few, many = (counting.instructions_of(loads.micro("", "remote_bench", f"{name}/iterations:{count}"), settings)[0]
                  for count in (20, iterations))
     return many - few
