@@ -82,8 +82,8 @@ TEST(BlockingWritesThreads, ManyStreamsToAFrozenPeerCompleteNoMoreThanTheLinkHol
       {.sockets = {.receive_buffer_bytes = 16 << 10}},
       {.limits = {.max_output_bytes = kOutput}, .sockets = {.send_buffer_bytes = 16 << 10}});
   const auto serve = [](int, auto& stream, RequestContext&) -> asio::awaitable<absl::Status> {
-    co_await stream.Read();
-    co_await stream.Write("");
+    EXPECT_EQ((co_await stream.Read()).status(), absl::OkStatus());
+    EXPECT_EQ(co_await stream.Write(""), absl::OkStatus());
     co_return co_await stream.Results([](const std::string&) { return absl::OkStatus(); });
   };
   ASSERT_TRUE(kMixed.Register(*pair.server, serve).ok());
