@@ -27,6 +27,7 @@ ECHO_ID, ECHO_BLOCK_ID, PUT_ID, DOWNLOAD_ID, UPLOAD_ID, GET_ID = 9, 11, 12, 17, 
 ECHO_METHOD, PUT_METHOD, DOWNLOAD_METHOD, UPLOAD_METHOD = "/bench/Echo", "/bench/Put", "/bench/OneWay/", "/bench/Upload"
 MESSAGE_MODES = "actor", "publish"
 METHOD_MODES = "class", "handler"  # one function, called through its class or through a grid.Handler
+GROUP_MODES = "group", "hedged"
 METHOD_ID = 300
 KIND, ACTOR, TOPIC = "bench/sink", "bench/sink/1", "bench/topic"
 ITEMS_PER_CLOCK_READ = 256
@@ -78,6 +79,9 @@ class Grid:
 
     def awaited_echo(self) -> Callable[[bytes], Awaitable[bytes]]:
         return functools.partial(self.client.aio.call, self.echo)
+
+    def group_echo(self, hedge: bool) -> Callable[[bytes], bytes]:
+        return functools.partial(self.client.group().call, self.echo, hedge=hedge)
 
     def blocking_put(self) -> Callable[[bytes], int]:
         return self.with_block(self.put, int)
@@ -276,8 +280,9 @@ def run_blocking(library: Library, mode: str, payload: bytes, meter: Meter) -> N
         while meter.count(1, library.get_into(array) == len(array)):
             pass
         return
-    if mode in ("echo", "typed"):
-        echo = library.blocking_echo()
+    if mode in ("echo", "typed", *GROUP_MODES):
+        in_group = mode in GROUP_MODES
+        echo = library.group_echo(mode == "hedged") if in_group and isinstance(library, Grid) else library.blocking_echo()
         while meter.count(1, len(echo(payload)) == len(payload)):
             pass
         return
@@ -325,7 +330,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("address")
     parser.add_argument("--library", choices=["grid", "grpcio"], default="grid")
     parser.add_argument("--mode", choices=["echo", "typed", "put", "get", "oneway", "upload", *MESSAGE_MODES,
-                                           *METHOD_MODES], default="echo")
+                                           *METHOD_MODES, *GROUP_MODES], default="echo")
     parser.add_argument("--caller", choices=["blocking", "coroutine"], default="blocking")
     parser.add_argument("--attachment", choices=["Attached", "Shared"],
                         help="grid's class for the payload of a blocking echo, put or get")

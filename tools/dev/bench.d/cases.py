@@ -122,9 +122,11 @@ FASTER_LISTINGS = {"`Reused` at both ends": REUSED_LISTING,
                    "jemalloc at both ends": loads.with_jemalloc(LISTING),
                    "`SharedResponse`": loads.with_shared_response(LISTING)}
 
-# The loads that gain by polling and by early requests, and those that could pay for them.
-GAINS = [(RATE, case) for case in (echo(GRID, 1), echo(BLOCKING.with_tls(), 1), echo(GRID, 1, 64 * KIB),
-                                   echo(GRID, 16), LISTING, REUSED_LISTING)]
+# The loads that gain by polling, direct writes and reads and the outbox, and those that could pay for them.
+GAINS = [*((RATE, case) for case in (echo(GRID, 1), echo(BLOCKING.with_tls(), 1), echo(GRID, 1, 64 * KIB),
+                                     echo(GRID, 16), LISTING, REUSED_LISTING)),
+         (CLIENT_CPU, LISTING),
+         *((ITEMS, loads.items(BLOCKING, mode, size)) for size in (12_000, 32_000) for mode in ("oneway", "upload"))]
 COSTS = [*((figure, loads.open_loop(GRID, rate)) for rate in (300, 10_000, 20_000) for figure in (SERVER_CPU, P99)),
          *((RATE, case) for case in (CONNECTIONS.grid, echo(GRID, 256), echo(GRID, 64, 8 * KIB), loads.mixed())),
          (SMALL_RATE, loads.mixed()),

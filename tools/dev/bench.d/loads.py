@@ -162,9 +162,9 @@ def locking() -> Case:
     return dataclasses.replace(case, load="one lock for 1 ms P=256", run=(*case.run, "--handler", "lock"))
 
 
-def items(system: System, mode: str) -> Case:
+def items(system: System, mode: str, size: int = 200) -> Case:
     """One stream with the default window."""
-    return dataclasses.replace(calls(system, mode, 1, 200), load=f"{mode} 200 B items")
+    return dataclasses.replace(calls(system, mode, 1, size), load=f"{mode} {bytes_text(size)} items")
 
 
 def listing(system: System, inflight: int = 8) -> Case:

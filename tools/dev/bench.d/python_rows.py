@@ -35,6 +35,11 @@ def messaging(title: str, mode: str, size: int) -> Row:
     return Row(title, case, None, "client_cpu_us", None)
 
 
+def in_group(title: str, mode: str) -> Row:
+    case = Case(f"Python, {title}", "grid", PROGRAM, ("--mode", mode), (), server=GRID.program)
+    return Row(title, case, None, "client_cpu_us", None)
+
+
 def serving(title: str, share: float) -> Row:
     def case(library: str, client: System) -> Case:
         return dataclasses.replace(echo(client, 1), load=f"Python, {title}", system=library, server=PROGRAM,
@@ -46,9 +51,13 @@ def serving(title: str, share: float) -> Row:
 # The same call through a class and through a grid.Handler.
 METHOD_ROWS = [[messaging(f"a put of {loads.bytes_text(size)} through a {mode}", mode, size)
                 for mode in ("class", "handler")] for size in (100, 16 * MIB)]
+PLAIN_ROW = calling("a blocking call of 512 B", 0.5, "blocking")
+GROUP_ROW = in_group("a group's call of 512 B", "group")
 ROWS = [
-    calling("a blocking call of 512 B", 0.5, "blocking"),
+    PLAIN_ROW,
     calling("the same, with declared types in grid", 0.5, "blocking", "typed"),
+    GROUP_ROW,
+    in_group("a group's hedged call of 512 B", "hedged"),
     calling("an awaited call of 512 B", 0.5, "coroutine"),
     calling("64 such calls in flight", 0.4, "coroutine", inflight=64),
     calling("a stream's item of 200 B", 0.1, "blocking", "oneway", size=200),
@@ -114,6 +123,7 @@ CASES = [*(case for row in ROWS for case in (row.grid, row.grpcio) if case),
          *(case for row in BLOCK_ROWS for case in row.cases.values())]
 TARGETS = [*(Target("CPU vs grpcio", row.grid, row.grpcio, row.key, row.share, at_least=False)
              for row in ROWS if row.share),
+           Target("CPU vs a plain call", GROUP_ROW.grid, PLAIN_ROW.grid, GROUP_ROW.key, 1.3, at_least=False),
            *(Target("CPU vs Handler", of_class.grid, of_handler.grid, of_class.key, 1.1, at_least=False)
              for of_class, of_handler in METHOD_ROWS),
            *(target for row in BLOCK_ROWS for target in row.targets())]
