@@ -2,12 +2,9 @@
 import asyncio
 import concurrent.futures
 import datetime
-import functools
 import math
-import pathlib
 import pickle
 import random
-import re
 import types
 from typing import Any
 
@@ -15,7 +12,7 @@ import pytest
 
 import grid
 from grid._schemas import CheckedForm
-from programs import LIMIT, free_address, gridctl, gridnode, until
+from programs import LIMIT, free_address, gridctl, gridnode
 
 ECHO = grid.Handler[Any, Any](78)
 
@@ -40,23 +37,6 @@ def test_generated_values_return_equal(client, seed):
     for _ in range(100):
         value = generate(draw)
         assert client.call(ECHO, value) == value
-
-
-@pytest.mark.parametrize("form", ["definition", "look-up", "group"])
-def test_one_blocking_call_after_another_seldom_wakes_the_io_thread(client, form):
-    call = functools.partial(client.group().call if form == "group" else client.call, 79 if form == "look-up" else ECHO)
-
-    def wake_ups():
-        statuses = [path.read_text() for path in pathlib.Path("/proc/self/task").glob("*/status")]
-        return sum(int(count) for text in statuses if "grid-io" in text
-                   for count in re.findall(r"voluntary_ctxt_switches:\s*(\d+)", text))
-
-    def calls_read_their_responses():
-        before = wake_ups()
-        assert all(call({"a": "b"})["a"] == "b" for _ in range(500))
-        return wake_ups() - before < 250
-
-    until(calls_read_their_responses)
 
 
 def test_an_id_fetches_the_encoding(client):

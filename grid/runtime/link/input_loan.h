@@ -42,13 +42,19 @@ class InputLoan {
   // From the start of the last call to the expiry.
   static constexpr Duration kTerm = std::chrono::milliseconds(1);
 
+  // For tests, which must not depend on the machine's speed: a factor for both times in new objects.
+  static inline std::atomic<int> slowdown{1};
+
   State state() const { return state_; }
   // When the I/O thread recalls the input at the latest.
-  TimePoint expiry() const { return called_at_.load(std::memory_order_relaxed) + kTerm; }
+  TimePoint expiry() const {
+    return called_at_.load(std::memory_order_relaxed) + slowdown_ * kTerm;
+  }
 
   // `may_read`: the call is the link's only one, and its thread could read the response.
   Step OnCall(bool may_read, TimePoint now) {
-    const bool quick = may_read && now <= called_at_.load(std::memory_order_relaxed) + kQuickGap;
+    const bool quick =
+        may_read && now <= called_at_.load(std::memory_order_relaxed) + slowdown_ * kQuickGap;
     if (may_read) called_at_.store(now, std::memory_order_relaxed);
     if (state_ == State::kOwn) {
       calls_ = quick ? std::min(calls_ + 1, kStreak) : std::min(calls_, 0);
@@ -87,6 +93,7 @@ class InputLoan {
   }
 
  private:
+  const int slowdown_ = slowdown;
   int penalty_of_wait_ = kPenalty;
   State state_ = State::kOwn;
   int calls_ =

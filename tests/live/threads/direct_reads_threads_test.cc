@@ -66,6 +66,9 @@ class DirectReadsThreads : public ::testing::TestWithParam<Socket> {
   static constexpr HandlerId kSilent{11};
   static constexpr StreamHandler<int, NoPayload, int> kOneItem{HandlerId{12}};
 
+  DirectReadsThreads() { InputLoan::slowdown = 100; }
+  ~DirectReadsThreads() override { InputLoan::slowdown = 1; }
+
   // Each piece of the program's code calls this, except for the blocking caller's own.
   void CheckThread(std::string_view piece) {
     EXPECT_NE(std::this_thread::get_id(), caller_.load()) << piece << " ran on the caller's thread";
@@ -81,9 +84,8 @@ class DirectReadsThreads : public ::testing::TestWithParam<Socket> {
       DirectReadsThreads& test_;
     };
     const std::string address = "127.0.0.1:" + std::to_string(FreePort());
-    // A small buffer makes the caller's larger writes incomplete.
     ManagerOptions of_server{.local = "http://" + address, .log = NullLog()};
-    of_client.sockets.send_buffer_bytes = 8192;
+    of_client.sockets.send_buffer_bytes = 8192;  // leaves the caller's larger writes incomplete
     if (GetParam() == Socket::kUnix) of_server.local = "unix:" + folder_.File("socket");
     if (GetParam() == Socket::kTls) {
       const CertificateFiles files = certificates_.Issue("server", "IP:127.0.0.1");
