@@ -4,6 +4,7 @@
 #include <netinet/tcp.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -93,6 +94,11 @@ error_code Channel::Attach() {
   socket_.assign(asio::ip::tcp::v4(), descriptor_, ec);
   if (!ec) socket_.non_blocking(true, ec);
   return ec;
+}
+
+bool Channel::IsReadable() const {
+  pollfd input{descriptor_, POLLIN, 0};
+  return poll(&input, 1, 0) > 0;
 }
 
 size_t Channel::TryRead(MutableBytes first, MutableBytes second, error_code& ec) {

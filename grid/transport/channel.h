@@ -122,6 +122,8 @@ class Channel {
   void Detach();
   // After an error, only Close may follow.
   error_code Attach();
+  // Whether the socket has input, or has ended.
+  bool IsReadable() const;
   // Whether all bytes that were read from the socket have been passed on.
   bool IsDrained() const {
     return leftover_.empty() && (!records_.has_value() || records_->IsDrained());

@@ -61,8 +61,7 @@ void SocketLoan::Await() const {
 
 SocketLoan::Rest SocketLoan::End() {
   std::unique_lock lock(mutex_);
-  pollfd input{socket_, POLLIN, 0};
-  rest_.has_input = std::exchange(stopped_, true) || poll(&input, 1, 0) > 0;
+  rest_.has_input = std::exchange(stopped_, true) || channel_.IsReadable();
   lock.unlock();
   eventfd_write(end_event_, 1);
   if (const error_code error = channel_.Attach()) rest_.error = error;

@@ -165,6 +165,8 @@ class Transport {
   // Changes whenever the peer's kernel has acknowledged bytes. A write during which it stays the
   // same is stalled.
   virtual uint64_t write_progress() const = 0;
+  // Whether the socket has bytes, or its end, that no callback has reported yet.
+  virtual bool HasUnreadInput() const { return false; }
   // How long an acknowledgement takes at present; 0: unknown.
   virtual std::chrono::microseconds round_trip() const { return {}; }
 

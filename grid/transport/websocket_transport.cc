@@ -624,6 +624,7 @@ bool WebSocketTransport::WriteDirectly(std::span<const MessageParts> messages,
 }
 std::shared_ptr<LentInput> WebSocketTransport::LendInput() { return core_->LendInput(); }
 bool WebSocketTransport::RecallInput() { return core_->RecallInput(); }
+bool WebSocketTransport::HasUnreadInput() const { return core_->channel().IsReadable(); }
 bool WebSocketTransport::CanGather() const { return !core_->writer().masks(); }
 bool WebSocketTransport::CopyUnwrittenTails() {
   core_->CopyUnwrittenTails();

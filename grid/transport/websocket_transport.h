@@ -45,6 +45,7 @@ class WebSocketTransport final : public Transport {
   bool CanWriteDirectly() const override { return true; }
   std::shared_ptr<LentInput> LendInput() override;
   bool RecallInput() override;
+  bool HasUnreadInput() const override;
   void StopMasking() override;
   void Close(CloseCode code, std::string_view reason) override;
   uint64_t write_progress() const override;

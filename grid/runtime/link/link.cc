@@ -129,7 +129,7 @@ Link::Link(const LinkConfig& config, internal::ManagerContext& context, IoLoop& 
 
 Link::~Link() = default;
 
-void Link::Start(Buffer first, bool writing) {
+void Link::Start(Buffer first, bool writing, std::span<const std::string> received) {
   timer_.emplace(loop_.io(), *context_.clock, [this] { OnSessionTimer(); });
   stall_timer_.emplace(loop_.io(), *context_.clock, [this] { OnStallTimer(); });
   self_ = shared_from_this();
@@ -146,6 +146,7 @@ void Link::Start(Buffer first, bool writing) {
       first_ = Buffer();
     }
   }
+  for (const std::string& message : received) session_.OnMessage(AsBytes(message), now_);
 }
 
 // --- Bytes ---

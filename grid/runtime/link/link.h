@@ -72,8 +72,9 @@ class Link final : public std::enable_shared_from_this<Link>,
   ~Link() override;
 
   // Takes over from the handshake. `first`: a message to write before anything else; may be nil.
-  // With `writing` the transport is writing it already, and OnWritten has yet to come.
-  void Start(Buffer first, bool writing);
+  // With `writing` the transport is writing it already, and OnWritten has yet to come. `received`: the
+  // messages that have arrived since the handshake.
+  void Start(Buffer first, bool writing, std::span<const std::string> received = {});
   // Before Start. No handler starts until `loop` has run the functions that it has now. The library's
   // control calls, such as its heartbeats, do not wait.
   void DeferHandlersBehind(IoLoop& loop);
@@ -179,6 +180,8 @@ class Link final : public std::enable_shared_from_this<Link>,
     return context_.clock->Now() - event_began_ < InlineBudget::kMost;
   }
   bool down() const { return down_; }
+  // False if the link is up, and its socket shows no sign of an end.
+  bool MayHaveEnded() const { return down_ || transport_->HasUnreadInput(); }
   void CountBufferedLimit() {
     Hold();
     counters_.Count(Drop::kBufferedLimit);

@@ -202,11 +202,12 @@ void Peer::Establish(Established established) {
     established.transport->SetHandler(established.parked.get());
   }
   std::shared_ptr<Link> old;
+  bool yields = false;
   // One that was lost meanwhile replaces nothing.
   if (!established.parked->closed()) {
     std::lock_guard lock(mutex_);
-    if (YieldsToLink(established.instance, established.origin) ||
-        IsLate(established.order.value_or(UINT64_MAX))) {
+    yields = YieldsToLink(established.instance, established.origin);
+    if (established.order.has_value() && (yields || IsLate(*established.order))) {
       // Not from inside the transport's own callback.
       IoLoop& loop = *established.loop;
       return loop.Post([dropped = std::move(established)] {});
@@ -223,9 +224,15 @@ void Peer::Establish(Established established) {
   // The old connection's calls end first, on its own thread; then this one starts, on ours.
   IoLoop* const here = established.loop;
   auto shared = std::make_shared<Established>(std::move(established));
-  auto close = [self = shared_from_this(), old, here, shared] {
-    old->Close(DisconnectedError(kReplaced, Delivery::kMaybeExecuted), CloseCode::kNormal,
-               kCloseReplaced);
+  auto close = [self = shared_from_this(), old, here, shared = std::move(shared),
+                yields]() mutable {
+    // Read the old link's input before our reverse dial yields to it. The peer uses that dial already, and
+    // has probably accepted it because it had abandoned its own.
+    if (yields && !old->MayHaveEnded()) return here->Post([dropped = std::move(shared)] {});
+    if (!yields) {
+      old->Close(DisconnectedError(kReplaced, Delivery::kMaybeExecuted), CloseCode::kNormal,
+                 kCloseReplaced);
+    }
     here->Post([self, shared] { self->Establish(std::move(*shared)); });
   };
   old->loop().Post(std::move(close));
@@ -330,7 +337,7 @@ void Peer::Install(Established established) {
     link->DeferHandlersBehind(context_.loops->at(0));
   const bool writing = established.writing && !established.parked->written();
   if (established.writing && !writing) established.first = Buffer();
-  link->Start(std::move(established.first), writing);
+  link->Start(std::move(established.first), writing, established.parked->messages());
   for (Waiter& waiter : waiting) waiter.ready(link);
   if (established.draining) {
     FailCallsThatAwaitFirstDial();

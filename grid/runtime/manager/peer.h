@@ -70,17 +70,26 @@ class Peer;
 using PeerList = std::vector<std::shared_ptr<Peer>>;
 
 // Handles a transport between its handshake and its Link, while the previous Link ends. Notes
-// whether the connection was closed meanwhile. Drops messages: an accepted connection can bring
-// none before our ConnectResponse.
+// whether the connection was closed meanwhile. Keeps the messages that a peer sends behind its
+// ConnectResponse; with too many of them, the connection counts as closed.
 class ParkedTransport final : public TransportHandler {
  public:
-  void OnMessage(BytesView) override {}
+  void OnMessage(BytesView message) override {
+    bytes_ += sizeof(std::string) + message.size();
+    closed_ = closed_ || bytes_ > kMostBytes;
+    if (!closed_) messages_.emplace_back(AsText(message));
+  }
   void OnWritten() override { written_ = true; }
   void OnClosed(CloseCause, std::string_view) override { closed_ = true; }
   bool written() const { return written_; }
   bool closed() const { return closed_; }
+  const std::vector<std::string>& messages() const { return messages_; }
 
  private:
+  static constexpr size_t kMostBytes = size_t{1} << 20;
+
+  std::vector<std::string> messages_;
+  size_t bytes_ = 0;
   bool written_ = false;
   bool closed_ = false;
 };

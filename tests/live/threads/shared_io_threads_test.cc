@@ -180,7 +180,7 @@ TEST_P(SharedIoThreads, ConnectionsThatAreLostUnderLoad) {
   for (int round = 0; round < 20; ++round) {
     // Some connections are lost when they carry calls, the others wherever their making has got to.
     if (round % 4 < 2) {
-      EXPECT_TRUE(Echo(*a, hosts_[1]).ok());
+      EXPECT_EQ(Echo(*a, hosts_[1]), absl::OkStatus());
       const int before = answered_;
       EXPECT_TRUE(WaitFor([&] { return answered_ > before; }));
     } else {
@@ -194,7 +194,7 @@ TEST_P(SharedIoThreads, ConnectionsThatAreLostUnderLoad) {
   }
   over = true;
   caller.join();
-  EXPECT_TRUE(Echo(*a, hosts_[1]).ok());
+  EXPECT_EQ(Echo(*a, hosts_[1]), absl::OkStatus());
   EXPECT_TRUE(AllCompleted());
   a->Stop();
   b->Stop();
