@@ -281,8 +281,8 @@ def run_blocking(library: Library, mode: str, payload: bytes, meter: Meter) -> N
             pass
         return
     if mode in ("echo", "typed", *GROUP_MODES):
-        in_group = mode in GROUP_MODES
-        echo = library.group_echo(mode == "hedged") if in_group and isinstance(library, Grid) else library.blocking_echo()
+        echo = (library.group_echo(mode == "hedged") if mode in GROUP_MODES and isinstance(library, Grid)
+                else library.blocking_echo())
         while meter.count(1, len(echo(payload)) == len(payload)):
             pass
         return

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <boost/asio/bind_allocator.hpp>
 #include <boost/asio/error.hpp>
 #include <boost/asio/ssl/error.hpp>
 #include <cstddef>
@@ -28,6 +29,7 @@
 #include "grid/transport/socket_loan.h"
 #include "grid/transport/socket_options.h"
 #include "grid/transport/transport.h"
+#include "handlers/recycling_allocator.h"
 #include "serialization/bytes.h"
 #include "serialization/internal/big_endian.h"
 
@@ -297,7 +299,10 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     room = room.first(std::min(room.size(), read_limit_));
     strand_.Begin(
         [self = shared_from_this()](const error_code& ec, size_t size) { self->OnRead(ec, size); },
-        [&](auto handler) { channel_.Read(room, std::move(handler)); });
+        [&](auto handler) {
+          // Asio's own cache ends with each run of the io_context, so a postponed read would allocate.
+          channel_.Read(room, asio::bind_allocator(RecyclingAllocator<void>(), std::move(handler)));
+        });
   }
 
   void OnRead(const error_code& ec, size_t size) {
