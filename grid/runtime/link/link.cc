@@ -163,6 +163,12 @@ void Link::BeginEvent() {
 
 void Link::EndEvent(bool last, bool of_read) {
   if (!held_.empty()) StartHeldCalls();
+  // Renew the room only once a stream has asked for it, and no task waits with messages that have taken
+  // some. Do it before the writers wake, because their next tasks would prevent it.
+  if (room_ahead_.load(std::memory_order_relaxed) != 0 && tasks_.empty() && !down_) {
+    room_ahead_.store(static_cast<int64_t>(session_.SureRoomForStreams()),
+                      std::memory_order_relaxed);
+  }
   RunReady();
   in_event_ = false;
   if (!worker_responses_.empty() && !held_.IsFull()) worker_responses_.Clear();
@@ -289,10 +295,6 @@ void Link::Settle() {
   // No write is left whose end would release them.
   if (!held_.empty() && unwritten != 0 && !writing_) PostEvent();
   ArmTimer();
-  // Renew the room only once a stream has asked for it, and no task waits with messages that have taken some.
-  if (room_ahead_.load(std::memory_order_relaxed) != 0 && tasks_.empty())
-    room_ahead_.store(static_cast<int64_t>(session_.SureRoomForStreams()),
-                      std::memory_order_relaxed);
   if (program_calls_ != nullptr && session_.ProgramDrained()) program_calls_.reset();
   if (!drained_ && session_.Drained()) {
     drained_ = true;
