@@ -18,7 +18,7 @@ absl::StatusOr<Buffer> Requester::RequestBlocking(HandlerId handler, PayloadRef 
   // Not on the stack, because StartRequest may throw after it has started the request.
   const auto reply = std::allocate_shared<Reply>(RecyclingAllocator<Reply>());
   ReplyHandler completion(internal::SetterOf<absl::StatusOr<Buffer>>(reply));
-  // A thread that takes turns must pass its turn on at once.
+  // Skip the direct read in an inline handler, because the standby thread must get its loop at once.
   if (BlockingTurns::Here() == nullptr) completion.set_reader(reply->reader.ForThisThread());
   StartRequest(handler, payload, options, std::move(completion));
   reply->reader.Run();

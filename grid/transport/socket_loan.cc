@@ -53,7 +53,7 @@ bool SocketLoan::ReadMessage(absl::FunctionRef<bool(BytesView)> take) {
   return rest_.frame.kind == Kind::kNone && reader_.partial_bytes() == 0 && channel_.IsDrained();
 }
 
-// The socket may have been closed since, but then `end_event_` is set.
+// Waits for `end_event_` too, because the I/O thread may take the input back or close the socket meanwhile.
 void SocketLoan::Await() const {
   std::array<pollfd, 2> events = {{{socket_, POLLIN, 0}, {end_event_, POLLIN, 0}}};
   poll(events.data(), events.size(), -1);

@@ -374,7 +374,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
   }
 
   // `size` bytes have been committed to the reader. `delivered`: this read has completed a message.
-  // `frame`: one that the reader has returned already.
+  // `frame` is handled first, because a borrower of the input has taken it from the reader already.
   void HandleFrames(size_t size, bool delivered, FrameReader::Frame frame = {}) {
     size_t frames = 0;
     if (frame.kind == FrameReader::Kind::kNone) frame = reader_.Next();

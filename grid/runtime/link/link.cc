@@ -163,8 +163,8 @@ void Link::BeginEvent() {
 
 void Link::EndEvent(bool last, bool of_read) {
   if (!held_.empty()) StartHeldCalls();
-  // Renew the room only once a stream has asked for it, and no task waits with messages that have taken
-  // some. Do it before the writers wake, because their next tasks would prevent it.
+  // Renew the streams' room before the writers wake, because their next tasks would prevent it. Skip that
+  // while no stream has asked for room, or a queued task may have messages that the session lacks.
   if (room_ahead_.load(std::memory_order_relaxed) != 0 && tasks_.empty() && !down_) {
     room_ahead_.store(static_cast<int64_t>(session_.SureRoomForStreams()),
                       std::memory_order_relaxed);

@@ -20,7 +20,7 @@ class Link::Borrower final : public internal::ReplyReader::Source {
       : link_(std::move(link)), input_(std::move(input)) {}
 
   void ReadResponse(uint64_t mux_id) override {
-    // An I/O thread of another manager may be the caller, and must not keep its wake-ups back.
+    // Send the batched wake-ups before waiting, because the caller may be another manager's I/O thread.
     internal::WakeBatch::End();
     Response response;
     const auto take = [&](BytesView message) { return Take(message, mux_id, response); };
