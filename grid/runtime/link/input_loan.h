@@ -7,7 +7,7 @@
 //
 // A loan that other input has ended, or that was too short to pay for itself, postpones the next one by
 // kPenalty calls. In kLent no thread reads, so such input can wait until the expiry. The penalty for that
-// doubles each time, until a loan has ended well.
+// doubles each time, and falls by a quarter with each loan that ends well.
 //
 // Not thread-safe, except for `expiry`.
 #ifndef GRID_GRID_RUNTIME_LINK_INPUT_LOAN_H_
@@ -87,7 +87,7 @@ class InputLoan {
       calls_ = -kPenalty;
     } else {
       calls_ = 0;
-      penalty_of_wait_ = kPenalty;
+      penalty_of_wait_ = std::max(penalty_of_wait_ / 4 * 3, kPenalty);
     }
     state_ = State::kOwn;
   }
@@ -96,8 +96,8 @@ class InputLoan {
   const int slowdown_ = slowdown;
   int penalty_of_wait_ = kPenalty;
   State state_ = State::kOwn;
-  int calls_ =
-      0;  // in kOwn the quick calls in a row, less any penalty; otherwise those of the loan
+  // In kOwn the quick calls in a row, less any penalty; otherwise those of the loan.
+  int calls_ = 0;
   std::atomic<TimePoint> called_at_{};
 };
 

@@ -129,7 +129,7 @@ Link::Link(const LinkConfig& config, internal::ManagerContext& context, IoLoop& 
 
 Link::~Link() = default;
 
-void Link::Start(Buffer first, bool writing, std::span<const std::string> received) {
+void Link::Start(Buffer first, bool writing) {
   timer_.emplace(loop_.io(), *context_.clock, [this] { OnSessionTimer(); });
   stall_timer_.emplace(loop_.io(), *context_.clock, [this] { OnStallTimer(); });
   self_ = shared_from_this();
@@ -146,7 +146,12 @@ void Link::Start(Buffer first, bool writing, std::span<const std::string> receiv
       first_ = Buffer();
     }
   }
-  for (const std::string& message : received) session_.OnMessage(AsBytes(message), now_);
+}
+
+void Link::Receive(std::span<const std::string> messages) {
+  if (down_ || messages.empty()) return;
+  Event event(*this);
+  for (const std::string& message : messages) session_.OnMessage(AsBytes(message), now_);
 }
 
 // --- Bytes ---

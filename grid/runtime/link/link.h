@@ -72,9 +72,10 @@ class Link final : public std::enable_shared_from_this<Link>,
   ~Link() override;
 
   // Takes over from the handshake. `first`: a message to write before anything else; may be nil.
-  // With `writing` the transport is writing it already, and OnWritten has yet to come. `received`: the
-  // messages that have arrived since the handshake.
-  void Start(Buffer first, bool writing, std::span<const std::string> received = {});
+  // With `writing` the transport is writing it already, and OnWritten has yet to come.
+  void Start(Buffer first, bool writing);
+  // After Start, before the loop runs on: the messages that have arrived since the handshake.
+  void Receive(std::span<const std::string> messages);
   // Before Start. No handler starts until `loop` has run the functions that it has now. The library's
   // control calls, such as its heartbeats, do not wait.
   void DeferHandlersBehind(IoLoop& loop);

@@ -200,6 +200,7 @@ void Peer::Establish(Established established) {
   if (established.parked == nullptr) {
     established.parked = std::make_unique<ParkedTransport>();
     established.transport->SetHandler(established.parked.get());
+    established.transport->SetMaxMessageBytes(context_.options.limits.max_message_bytes);
   }
   std::shared_ptr<Link> old;
   bool yields = false;
@@ -337,7 +338,7 @@ void Peer::Install(Established established) {
     link->DeferHandlersBehind(context_.loops->at(0));
   const bool writing = established.writing && !established.parked->written();
   if (established.writing && !writing) established.first = Buffer();
-  link->Start(std::move(established.first), writing, established.parked->messages());
+  link->Start(std::move(established.first), writing);
   for (Waiter& waiter : waiting) waiter.ready(link);
   if (established.draining) {
     FailCallsThatAwaitFirstDial();
@@ -348,6 +349,7 @@ void Peer::Install(Established established) {
   link->Changed();
   // Files may have changed during the handshake.
   if (context_.watches_credentials) ApplyRevocations();
+  link->Receive(established.parked->messages());
 }
 
 void Peer::OnLinkDown(Link& link, const absl::Status& why, std::string_view cause) {

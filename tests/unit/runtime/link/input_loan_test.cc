@@ -101,7 +101,7 @@ TEST_F(InputLoanTest, PauseDoesNotForgiveThePenalty) {
   EXPECT_EQ(CallsUntilWanted(), InputLoan::kStreak + InputLoan::kPenalty);
 }
 
-TEST_F(InputLoanTest, PenaltyDoublesWhileInputWaits_UntilALoanEndsWell) {
+TEST_F(InputLoanTest, PenaltyDoublesWhileInputWaits_AndFallsSlowly) {
   Enter(State::kLent, 0);
   for (int round = 0; round < 10; ++round) {
     Apply(kRecallWithInput);
@@ -113,7 +113,7 @@ TEST_F(InputLoanTest, PenaltyDoublesWhileInputWaits_UntilALoanEndsWell) {
   EXPECT_EQ(CallsUntilWanted(), InputLoan::kStreak);
   loan_->Lend();
   Apply(kRecallWithInput);
-  EXPECT_EQ(CallsUntilWanted(), InputLoan::kStreak + InputLoan::kPenalty);
+  EXPECT_EQ(CallsUntilWanted(), InputLoan::kStreak + InputLoan::kMostPenalty / 4 * 3);
 }
 
 TEST_F(InputLoanTest, OnlyACallThatMayReadPostponesTheExpiry) {
