@@ -4,7 +4,9 @@
 #include <gtest/gtest.h>
 
 #include <boost/asio/post.hpp>
+#include <functional>
 #include <future>
+#include <set>
 
 #include "grid/actor/saved.h"
 #include "grid/client.h"
@@ -207,6 +209,8 @@ struct Tree {
   std::vector<Tree> children;
 };
 static_assert(internal::AlwaysLoads<Second>() && !internal::AlwaysLoads<Tree>());
+static_assert(internal::AlwaysLoads<std::set<int>>() &&
+              !internal::AlwaysLoads<std::set<int, std::function<bool(int, int)>>>());
 
 struct Cart {
   virtual ~Cart() = default;
