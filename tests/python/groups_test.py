@@ -123,6 +123,20 @@ def test_each_call_has_its_own_options(group, shards):
     assert len(sizes) == 1
 
 
+def test_a_delay_that_may_change_is_read_for_each_call(group):
+    class Delay:
+        reads = 0
+
+        def __float__(self):
+            self.reads += 1
+            return 10.0
+
+    delay = Delay()
+    for _ in range(5):
+        group.call(NAME, "any", hedge=delay)
+    assert delay.reads >= 5
+
+
 @pytest.mark.parametrize("hedge", [True, 0.0005])
 def test_a_hedge_passes_a_hung_server_and_cancels_its_call(group, shards, hedge):
     pair = group.view([shard.name for shard in shards[:2]])
