@@ -121,6 +121,8 @@ constexpr FieldMetric<ActorStats> kActors[] = {
      &ActorStats::stuck},
     {{"actor_revivals_waiting", kGauge, "Lost actors that wait to be started again"},
      &ActorStats::revivals_waiting},
+    {{"actor_kinds_failing", kGauge, "Kinds whose actors keep failing to start"},
+     &ActorStats::kinds_failing},
 };
 
 constexpr MetricFamily kResidentsByKind{"actor_residents_by_kind", kGauge,
@@ -130,7 +132,7 @@ constexpr MetricFamily kWaitingByKind{"actor_waiting_by_kind", kGauge,
 
 constexpr HandlerFamilies kLetterFamilies = {
     .fields = {{
-        {{"actor_letters", kCounter, "Messages that actors started to handle"},
+        {{"actor_letters", kCounter, "Messages that reached an actor, or failed before that"},
          &HandlerStats::calls},
         {{"actor_letters_running", kGauge, "Messages being handled"}, &HandlerStats::running},
         {{"actor_letter_bytes", kCounter, "Bytes of messages"}, &HandlerStats::request_bytes},

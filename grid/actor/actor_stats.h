@@ -73,8 +73,8 @@ struct ActorStats {
   uint64_t fan_out_limit = 0;    // members that waited because of max_fan_out
   uint64_t handle_limit = 0;     // verbs that asked the directory because of max_handles
 
-  // The letters that actors have begun, by kind and message type. `queued` is the time in the
-  // mailbox, `duration` that in the handler. Pairs beyond the first 1,000 are summed as "*", "*".
+  // The messages that actors have begun, or that have failed here before that, by kind and message
+  // type. `queued` is the time in the mailbox, `duration` that in the handler. Pairs beyond the first 1,000 are summed as "*", "*".
   std::vector<HandlerStats> handlers = {};
   // mailbox_letters by name, of the 100 names with most. Not a metric: names come and go.
   std::map<std::string, uint64_t> waiting_by_name = {};
@@ -90,6 +90,8 @@ struct ActorStats {
   uint64_t skipped_type = 0;      // publications that a subscriber of another type has skipped
   // Queued messages that were reported as OK and never arrived, once for each subscriber.
   uint64_t publications_lost = 0;
+  // Gauge: kinds whose last four starts here have failed, the last one within a minute.
+  uint64_t kinds_failing = 0;
 };
 
 // The starts and stops of the kinds that a member hosts.

@@ -71,6 +71,7 @@ struct StartArguments {
   // For the library: those of the Kind.
   std::shared_ptr<const internal::PluginFile> plugin = nullptr;
   std::chrono::milliseconds start_timeout = internal::kDefaultStartTimeout;
+  bool supervised = false;  // a Patrol asks for the start
 };
 
 // When the actors of a Kind start.

@@ -81,7 +81,8 @@ struct StopRequest {
 };
 
 struct StopResult {
-  bool killed = false;  // it had not stopped within `limit`; also see KindStarter::Stop
+  // It was killed first, by the `limit` of any stop or otherwise. Also see KindStarter::Stop.
+  bool killed = false;
 };
 
 // Totals, except the fields marked as gauges.

@@ -1,6 +1,7 @@
 #include "grid/actor/letter.h"
 
 #include <algorithm>
+#include <exception>
 
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
@@ -30,7 +31,9 @@ Buffer OutcomeSink::NewBuffer(size_t bytes) {
 }
 
 void ReplyToken::Drop() {
-  if (observer_ != nullptr) observer_->OnNoReply();
+  // If no sender waits, only an exception makes this a failure.
+  if (sink_ == nullptr && std::uncaught_exceptions() == 0) return;
+  if (sink_ != nullptr && observer_ != nullptr) observer_->OnNoReply();
   Answer(NoReplyError());
 }
 
@@ -39,12 +42,14 @@ void ReplyToken::Answer(LetterOutcome outcome) {
     outcome = WithDelivery(outcome.status(), Delivery::kExecuted);
   }
   const std::unique_ptr<OutcomeSink> sink = std::move(sink_);
-  const auto observer = std::move(observer_);
-  if (observer != nullptr) {
+  if (const auto observer = std::move(observer_)) {
     observer->OnAnswer(outcome, sink != nullptr);
-    if (counters_ != nullptr && (outcome.ok() || sink == nullptr || sink->ClaimFailure())) {
-      counters_->Answered(outcome);
+    bool ends_here = true;
+    if (sink != nullptr && (traced_ || !outcome.ok())) [[unlikely]] {
+      ends_here = (outcome.ok() || !IsSafeToRetry(outcome.status())) && sink->ClaimFailure();
     }
+    if (ends_here || outcome.ok()) counters_->Answered(outcome);
+    if (!ends_here) observer->OnEndsElsewhere();
   }
   if (sink != nullptr) sink->Complete(std::move(outcome));
 }

@@ -89,8 +89,8 @@ class OutcomeSink {
   // the same type ready, this replaces the message by that one and returns true. Complete is then
   // about the new message.
   virtual bool Continue(Letter& /*letter*/, TimePoint /*now*/) { return false; }
-  // Called before a failure of the message is counted. False if it has been counted already, as a
-  // timeout.
+  // Called before the message's failure is counted, or its end is traced. False if it has ended
+  // already, by its timeout.
   virtual bool ClaimFailure() { return true; }
 };
 
@@ -109,6 +109,8 @@ class AnswerObserver {
   virtual void OnNoReply() = 0;
   // The response can't be encoded. OnAnswer comes next, with `error`.
   virtual void OnUnencodable(const absl::Status& error) = 0;
+  // After OnAnswer: the response does not end the message (message_ends.h).
+  virtual void OnEndsElsewhere() {}
 };
 
 }  // namespace internal
@@ -124,11 +126,12 @@ class ReplyToken {
     observer_ = std::move(other.observer_);
     counters_ = other.counters_;
     success_ = other.success_;
+    traced_ = other.traced_;
     return *this;
   }
   // Sends the error "no reply", unless a response was sent.
   ~ReplyToken() {
-    if (sink_ != nullptr) Drop();
+    if (sink_ != nullptr || observer_ != nullptr) Drop();
   }
 
   // False if no sender waits, or the response has been sent.
@@ -152,18 +155,19 @@ class ReplyToken {
   bool ClaimFailure() { return sink_->ClaimFailure(); }
 
   // For the actor that begins to handle the message: `observer` is notified of the response, once.
-  // Only the first observer is kept. `counters` may be null, and must live as long as `observer`.
+  // `counters` must live as long as `observer`.
   void Observe(std::shared_ptr<internal::AnswerObserver> observer,
-               internal::LetterCounters* counters = nullptr) {
-    if (observer_ != nullptr) return;
+               internal::LetterCounters* counters, bool traced = false) {
     observer_ = std::move(observer);
     counters_ = counters;
+    traced_ = traced;
   }
+  bool observed() const { return observer_ != nullptr; }
 
   // For an actor that handles a run of messages with one token. After AllowPostponing, a handler
   // that has succeeded without a response may call Postpone instead of Answer; false: it must
   // answer. The actor then calls Answer, or Continue (as OutcomeSink's).
-  void AllowPostponing() { success_ = Success::kMayBePostponed; }
+  void AllowPostponing() { success_ = traced_ ? Success::kAnswered : Success::kMayBePostponed; }
   bool Postpone() {
     if (success_ != Success::kMayBePostponed) return false;
     success_ = Success::kPostponed;
@@ -181,6 +185,7 @@ class ReplyToken {
   std::shared_ptr<internal::AnswerObserver> observer_;
   internal::LetterCounters* counters_ = nullptr;  // only with an observer
   Success success_ = Success::kAnswered;
+  bool traced_ = false;
 };
 
 // "no reply": kInternal, kExecuted. The receiver has dropped the message.

@@ -55,6 +55,7 @@ std::vector<std::pair<std::string, std::string>> HeadersOf(const Page& page) {
   return {{"Content-Type", page.content_type},
           {"Cache-Control", "no-store"},
           {"X-Content-Type-Options", "nosniff"},
+          {"X-Accel-Buffering", "no"},  // or nginx would hold the live calls back
           // A foreign page could trick an operator into clicks on the console.
           {"X-Frame-Options", "SAMEORIGIN"}};
 }

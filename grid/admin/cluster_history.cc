@@ -54,8 +54,15 @@ ClusterHistory::Work ClusterHistory::WorkOf(const internal::MemberReport& done, 
   return work;
 }
 
-void ClusterHistory::NoteTimeouts(const internal::MemberReport& done, TimePoint at) {
+void ClusterHistory::NoteTimeouts(const internal::MemberReport& done,
+                                  const internal::MemberReport& totals, TimePoint at) {
+  // Leave out the kinds without a handler here, because their rows have no successes to compare with.
+  std::set<std::string_view> handled = {""};
+  for (const internal::ReportedHandler& of : totals.served) {
+    if (!of.queued.counts.empty()) handled.insert(of.kind);
+  }
   for (const internal::ReportedHandler& of : done.served) {
+    if (!handled.contains(of.kind)) continue;
     const auto timeouts = of.errors.find("DEADLINE_EXCEEDED");
     if (timeouts == of.errors.end() || !UseOf(of.handler).purpose.empty()) continue;
     const HandlerStats stats = internal::FromReport(of);
@@ -92,7 +99,7 @@ void ClusterHistory::Add(const internal::MemberReports& now, TimePoint at) {
     for (const internal::MemberReport& done : Since(*before_, now).members) {
       if (done.error.empty()) period.members[done.member] = WorkOf(done, seconds);
       period.complete &= done.error.empty();
-      if (done.member == now.members.front().member) NoteTimeouts(done, at);
+      if (done.member == now.members.front().member) NoteTimeouts(done, now.members.front(), at);
     }
     periods_.push_back(std::move(period));
   }

@@ -53,7 +53,8 @@ class ClusterHistory {
   };
 
   static Work WorkOf(const internal::MemberReport& done, double seconds);
-  void NoteTimeouts(const internal::MemberReport& done, TimePoint at);
+  void NoteTimeouts(const internal::MemberReport& done, const internal::MemberReport& totals,
+                    TimePoint at);
 
   std::optional<internal::MemberReports> before_;  // at the end of the last period
   TimePoint at_;

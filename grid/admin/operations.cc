@@ -1,11 +1,15 @@
 #include "grid/admin/operations.h"
 
 #include <chrono>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "grid/actor/internal/system/system_core.h"
 #include "grid/runtime/manager/manager_core.h"
+#include "grid/with_timeout.h"
 #include "handlers/internal/interceptor_chain.h"
 
 namespace grid::admin {
@@ -13,6 +17,8 @@ namespace {
 
 // For another member's answer: longer than an actor may take to stop.
 constexpr std::chrono::seconds kForwarded{60};
+// From the kill of an actor to the release of its name.
+constexpr std::chrono::seconds kTimeToEnd{3};
 
 Operated Said(std::string text) { return {.said = {std::move(text)}}; }
 Operations::Outcome Refusal(absl::Status why) { co_return why; }
@@ -42,16 +48,42 @@ Operations::Outcome Drain(const Node& node) {
   co_return done;
 }
 
+// The actor, if it runs on this member.
+std::optional<internal::LocalActor> FindActor(const Node& node, const Name& name) {
+  for (internal::LocalActor& actor :
+       internal::SystemCore::Of(node.actors()).ActorsUnder(*Path::Parse(name.text()))) {
+    if (actor.target.name == name) return std::move(actor);
+  }
+  return std::nullopt;
+}
+
 Operations::Outcome Stop(const Node& node, const std::string& actor) {
   const absl::StatusOr<Name> name = Name::Parse(actor);
   if (!name.ok()) co_return name.status();
+  const std::optional<internal::LocalActor> before = FindActor(node, *name);
+  const char* const returns =
+      before.has_value() && before->supervised ? "; its supervisor will start it again" : "";
   const StopRequest request{.name = *name, .member = node.name()};
-  const absl::StatusOr<StopResult> stopped = co_await node.starter().Stop(request);
-  if (!stopped.ok()) co_return stopped.status();
-  if (!stopped->killed) co_return Said(actor + " stopped");
-  co_return absl::DataLossError(absl::StrCat(
-      actor, " was killed, because it had not stopped within ",
-      request.limit / std::chrono::seconds(1), " s; its queued messages were dropped"));
+  // A kill can't interrupt a plain handler, so respond soon after it in any case.
+  const absl::StatusOr<StopResult> stopped =
+      co_await WithTimeout(request.limit + kTimeToEnd, node.starter().Stop(request));
+  if (stopped.ok() && !stopped->killed) co_return Said(absl::StrCat(actor, " stopped", returns));
+  const std::string killed =
+      absl::StrCat(actor, " was killed, because it had not stopped within ",
+                   request.limit / std::chrono::seconds(1), " s; its queued messages were dropped");
+  if (stopped.ok()) co_return absl::DataLossError(killed + returns);
+  if (!absl::IsDeadlineExceeded(stopped.status())) {
+    // Remove the member's name, because the caller knows it.
+    const absl::string_view cause =
+        absl::StripPrefix(stopped.status().message(), absl::StrCat("at ", node.name(), ": "));
+    co_return absl::Status(stopped.status().code(), absl::StrCat(cause, returns));
+  }
+  if (!FindActor(node, *name).has_value()) {
+    co_return absl::DeadlineExceededError(
+        actor + " has ended, but the directory has not released its name yet");
+  }
+  co_return absl::DataLossError(
+      absl::StrCat(killed, "; it keeps its name until its running handler returns", returns));
 }
 
 Operations::Outcome List(const Node& node, const std::string& member, bool listed) {

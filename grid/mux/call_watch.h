@@ -37,16 +37,17 @@ struct EndedCall {
   std::string name = {};     // of the handler; empty: none
   std::string address = {};  // of the peer's socket; empty if the call was not sent
   uint64_t span = 0;         // CallMeta::span
-  std::string actor = {}, message_type = {};  // set by the inspector
+  std::string actor = {}, message_type = {};  // of a message to an actor
 };
 
 class CallWatch {
  public:
-  // Called on the I/O threads, on several at a time, in the middle of what they do: it must neither block
-  // nor call anything of the library.
+  // Called on the threads of I/O and of actors, on several at a time, in the middle of their work. It must
+  // neither block nor call the library.
   using Watcher = std::function<void(const EndedCall&)>;
   // Adds what only a higher layer can read from a payload, such as an error inside a response. It is
-  // called like a watcher, for the request and for each response. A payload may be compressed.
+  // called like a watcher, for the request and each response of an outgoing call. A payload may be
+  // compressed.
   using Inspector = void (*)(EndedCall& call, bool is_request, BytesView payload);
 
   // `exports_spans`: it exports a span for each served call whose trace is sampled.

@@ -414,7 +414,6 @@ void Session::OnRequest(const Message& message, const HandlerEntry* entry) {
                          .entry = entry};
   if (inbound_.has_fields && !TakeMeta(message, &request.meta)) return;
   CountedCall counted = BeginServed(*entry, BytesIn(message), request.meta);
-  counted.Inspect(CountedCall::Bytes::kOfRequest, message.payload);
   request.counted = &counted;
   RunningRequest* running = nullptr;
   switch (host_.OnRequest(*entry, request, &running)) {
@@ -542,7 +541,6 @@ bool Session::EndRunning(const InboundRequest& request, RunningRequest* running,
   CountedCall* const counted = running != nullptr ? &pending : request.counted;
   if (counted == nullptr) return waits;
   if (waits) counted->AddBytes(CountedCall::Bytes::kOfResponse, payload.size() + attached);
-  counted->Inspect(CountedCall::Bytes::kOfResponse, payload);
   running != nullptr ? counted->End(code, now_) : counted->EndUntimed(code);
   return waits;
 }

@@ -148,7 +148,6 @@ void Session::OnConnectMux(const Message& message) {
   StreamMux* mux = server->stream.get();
   mux->unread.route = entry;
   mux->counted = BeginServed(*entry, message.payload.size(), meta);
-  mux->counted.Inspect(CountedCall::Bytes::kOfRequest, message.payload);
   if (mux->counted.counters != nullptr) mux->counted.counters->set_stream();
   mux->next_send = 0;
   mux->next_receive = 1;
@@ -337,7 +336,6 @@ Session::SendResult Session::Send(StreamMux* mux, PayloadRef payload,
   mux->send.Use(size);
   mux->CountSent(payload.size() + attached);
   const bool caller = mux->side == StreamMux::Side::kCaller;
-  if (!caller) mux->counted.Inspect(CountedCall::Bytes::kOfResponse, payload.view());
   const Op op = caller ? Op::kMuxClientMsg : Op::kMuxServerMsg;
   const uint8_t flags = payload.size() == 0 ? kFlagPayloadIsZero : 0;
   if (credits && mux->receive.GrantRides() && !mux->received_eof) {

@@ -41,6 +41,23 @@ def test_a_stop_hook_that_is_cut_short_fails_the_stop(member: grid.Node, placeme
             member.close()
 
 
+class Busy(grid.Actor):
+    @grid.on("work")
+    async def work(self, _: None) -> None:
+        await asyncio.Event().wait()
+
+
+@pytest.mark.parametrize("placement", ["spread", "isolated(spread)"])
+def test_the_kill_of_an_actor_without_a_stop_hook_blames_none(member: grid.Node, placement: str) -> None:
+    member.host("a/busy", Busy, placement=placement, start_timeout=LIMIT)
+    with member:
+        member.start_actor("a/busy/1")
+        with pytest.raises(grid.DeadlineExceeded):
+            member.actor("a/busy/1").call("work", timeout=0.2)
+        with pytest.raises(grid.DataLoss, match="^a/busy/1 was killed before it had stopped"):
+            member.stop_actor("a/busy/1", limit=0.1)
+
+
 def test_a_plain_stop_hook_that_ends_late_does_not_fail_the_stop(member: grid.Node) -> None:
     member.host("a/late", Late, stop_timeout=0.01)
     with member:

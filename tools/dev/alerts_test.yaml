@@ -22,3 +22,20 @@ tests:
       - alertname: GridRevivalsFailing
         eval_time: 15m
         exp_alerts: []
+  - interval: 1m
+    input_series:
+      - series: 'grid_actor_kinds_failing{job="grid", instance="failing"}'
+        values: 0 1 1 1 1 0
+      - series: 'grid_actor_kinds_failing{job="grid", instance="recovered"}'
+        values: 0 1 1 0 0 0
+    alert_rule_test:
+      - alertname: GridActorStartsFailing
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: grid, instance: failing, severity: critical}
+            exp_annotations:
+              summary: Actors keep failing to start on failing.
+              description: gridctl status names the kind and the last error.
+      - alertname: GridActorStartsFailing
+        eval_time: 5m
+        exp_alerts: []

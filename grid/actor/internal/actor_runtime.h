@@ -21,8 +21,10 @@
 #include "grid/actor/actor_limits.h"
 #include "grid/actor/actor_options.h"
 #include "grid/actor/actor_stats.h"
+#include "grid/actor/internal/host/failing_kinds.h"
 #include "grid/actor/internal/host/hook_permits.h"
 #include "grid/actor/internal/host/letter_ledger.h"
+#include "grid/actor/internal/host/message_ends.h"
 #include "grid/base/clock.h"
 #include "grid/base/log.h"
 #include "grid/base/log_limit.h"
@@ -128,6 +130,8 @@ struct ActorRuntime {
   std::function<ActorSystem&()> lazy_system = nullptr;
   Totals<ActorStats> counters;
   LetterLedger letters;
+  MessageEnds ends{letters, *clock};
+  FailingKinds failing_kinds;
   RestartPauses restart_pauses;
   LatestFailure failed_stop_hook;
   FailureLogLimit log_limit;

@@ -1,24 +1,39 @@
 // The admin token, and the changes that it allows. Each happens only at a button.
 "use strict";
 
+const MOST_ACTIONS = 5;
+
 let targetsShown = false;
+let notice = {};
+let actions = [], actionCount = 0;  // the latest first
+let stopping = [];  // the entries of the actors whose stop is in flight
 let gone = null;  // the chosen member, while the page says that it has gone
 
 const tokenHint = what => `${what} needs ${cluster.operable ? "the admin token; enter it under Administration" : "an admin token, and this node has no --admin-token-file"}.`;
 
+// Shows the notice, and the result of each recent action on its own line.
+function showSaid() {
+  const lines = [notice, ...actions].filter(line => line.text);
+  $("said").className = lines[0]?.tone ?? "";
+  update($("said"), ...lines.map(({key, tone, text}) => make("div", {class: tone, "data-key": key}, text)));
+}
+
 function tell(tone, text) {
   gone = null;
-  $("said").className = tone;
-  update($("said"), text);
+  notice = {key: "notice", tone, text};
+  showSaid();
 }
 
 // Shows the member's response.
 async function operate(member, what, argument = "") {
-  tell("soft", "sending …");
+  const action = {key: ++actionCount, tone: "soft", text: `${host(member)}: ${words(what, argument)} …`, running: true};
+  actions = [action, ...actions].filter(({running}, index) => running || index < MOST_ACTIONS);
+  tell("", "");
   // The node waits up to 60 s for another member.
   const {status, text, error, lost} = await request("operate", 70, {method: "POST", headers: authorization(), body: JSON.stringify({member, what, argument})});
   const from = lost ? `${host(cluster.local)}, which serves this page` : host(member);
-  tell(error ? "bad tone" : "good tone", `${from}: ${error ?? text}`);
+  Object.assign(action, {tone: error ? "bad tone" : "good tone", text: `${from}: ${error ?? text}`, running: false});
+  showSaid();
   if (status === 403) lock();
 }
 
@@ -30,9 +45,15 @@ function lock() {
   show();
 }
 
-async function stopActor({member, name}) {
+const isStopping = ({name, epoch}) => stopping.some(entry => entry.name === name && entry.epoch === epoch);
+
+async function stopActor(entry) {
+  const {member, name} = entry, asked = {...entry};
   if (!confirm(`Stop ${name} at ${host(member)}? It has 30 s for its queued messages. Then it is killed, and the rest are dropped.`)) return;
+  stopping.push(asked);
+  showNames();
   await operate(member, "stop", name);
+  stopping = stopping.filter(other => other !== asked);
   refreshNames();
 }
 

@@ -7,12 +7,17 @@ let source = null;  // aborts the watch; null while there is none
 let seen = [], numbered = 0, missed = 0, unwatched = "";
 let redraw = null, redrawPause = 0;  // the timer of showCallsSoon, and its time in ms
 
+// Lets a status such as DEADLINE_EXCEEDED break only between its words.
+const breakable = status => status.split(/(?<=_)/).flatMap(part => [part, make("wbr")]);
+
 function showCalls() {
-  const wanted = $("text").value.trim();
-  const calls = seen.filter(call => (call.member.includes(wanted) || call.peer.includes(wanted)) && inScope(call.member));
+  const wanted = $("text").value.trim().toLowerCase();
+  const matches = call => words(call.member, call.peer, titleOf(call), call.status).toLowerCase().includes(wanted);
+  const calls = seen.filter(call => matches(call) && inScope(call.member));
   update($("missed"), clauses(missed && `${number(missed)} more`, unwatched));
   if (!calls.length) {
-    return update($("calls"), noteRow(source ? "Waiting for a call to complete …" : "Press Watch to trace calls. Tracing has no cost while it is off."));
+    return update($("calls"), noteRow(seen.length ? `The filter hides ${seen.length === 1 ? "the only call" : `all ${exact(seen.length)} calls`}.`
+      : source ? "Waiting for a call to complete …" : "Press Watch to trace calls. Tracing has no cost while it is off."));
   }
   const titles = [["ended", "left"], ["handler", "left"], ["member and peer", "left wide"], ["duration"], ["waited", "wide"],
     ["request", "wide"], ["response", "wide"], ["status", "left"]];
@@ -25,7 +30,7 @@ function showCalls() {
     cell("wide soft", time(call.queued_us)),
     cell("wide soft", bytes(call.request_bytes)),
     cell("wide soft", bytes(call.response_bytes)),
-    cell(call.status === "OK" ? "left status" : "left status bad tone", call.status)])));
+    cell(call.status === "OK" ? "left status" : "left status bad tone", ...breakable(call.status))])));
 }
 
 // Draws in at most a fifth of the time, because a slow browser would fall behind the events.
@@ -96,14 +101,14 @@ function inFlightRow(call) {
     wraps(host(call.member)),
     wraps(words(call.handler, call.name || call.label, call.stream && "(stream)")),
     wraps(call.subroute || "–"),
-    wraps(`${call.served ? "from" : "to"} ${host(call.peer)}`),
+    make("td", {class: "wraps wide"}, `${call.served ? "from" : "to"} ${host(call.peer)}`),
     span(call.age_ms),
-    left === null ? "none" : left < 0 ? `${span(-left)} ago` : `in ${span(left)}`,
-    make("td", {class: call.stuck && "bad tone"}, [call.state, call.stuck && "stuck", call.ended && "call ended"].filter(Boolean).join(", "))]);
+    make("td", {class: "wide"}, left === null ? "none" : left < 0 ? `${span(-left)} ago` : `in ${span(left)}`),
+    make("td", {class: call.stuck ? "status bad tone" : "status"}, [call.state, call.stuck && "stuck", call.ended && "call ended"].filter(Boolean).join(", "))]);
 }
 
 function showInFlight() {
-  const note = text => update($("inflight"), noteRow(text));
+  const note = text => update($("inflight"), noteRow(text)), wide = title => make("th", {class: "wide"}, title);
   if (!inFlight?.calls) {
     update($("listed"));
     return note(inFlight ? `Can't list the calls: ${inFlight.error}.` : tokenHint("The list"));
@@ -112,7 +117,7 @@ function showInFlight() {
   const more = inFlight.more + all.length - calls.length;
   update($("listed"), clauses(`as of ${clock(at)}`, more && `${number(more)} more`, ...problems));
   if (!calls.length) return note(problems.length ? "No calls on the members that have reported." : "No calls to show.");
-  update($("inflight"), heads(["member", "handler", "subroute or actor", "peer", "age", "deadline", "state"]), ...calls.map(inFlightRow));
+  update($("inflight"), heads(["member", "handler", "subroute or actor", wide("peer"), "age", wide("deadline"), "state"]), ...calls.map(inFlightRow));
 }
 
 // Runs only on request, because every member visits all its calls. Returns the error, if any.

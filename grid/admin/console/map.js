@@ -137,6 +137,12 @@ function showMap() {
 }
 
 function choose(name) {
+  const clearedByButton = $("scope").contains(document.activeElement);
   chosen = chosen === name ? null : name;
   show();
+  // The button has gone, so move the focus to the member that it has named.
+  if (clearedByButton && chosen === null) {
+    const nodes = [...$("map").querySelectorAll(".member")];
+    (nodes.find(node => node.dataset.key === name) ?? nodes[0])?.focus();
+  }
 }

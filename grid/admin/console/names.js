@@ -74,6 +74,7 @@ function showNames() {
   opened = new Map();
   const leaf = entry => make("div", {class: "leaf", "data-key": `${entry.name} ${entry.epoch}`, title: `${entry.holding}, epoch ${entry.epoch}`},
     entry.name.split("/").at(-1), soft(` ${host(entry.member)}`),
+    isStopping(entry) || entry.attributes.draining ? make("span", {class: "chip", "data-key": "state"}, isStopping(entry) ? "stopping" : "draining") : null,
     isActor(entry) ? make("button", {class: "changes plain danger", "aria-label": `Stop ${entry.name}`, onclick: () => stopActor(entry)}, "stop") : null);
   const contents = (part, path) => [...[...part.children].map(([segment, below]) => {
     const own = `${path}${segment}/`, few = below.children.size + below.leaves.length < 20;

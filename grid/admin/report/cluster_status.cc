@@ -253,7 +253,9 @@ void AddDirectoryProblems(const MemberReports& reports, const std::set<std::stri
     AddRefusals(member, members, findings);
     if (directory.watches_interrupted > 0) {
       add(absl::StrCat("has ", directory.watches_interrupted,
-                       " watches that have lost the directory and see no changes"));
+                       directory.watches_interrupted == 1
+                           ? " watch that has lost the directory and sees no changes"
+                           : " watches that have lost the directory and see no changes"));
     }
   }
 }
@@ -281,7 +283,13 @@ void AddReportedProblems(const MemberReport& member, Findings& findings) {
                      " past the deadline; check the disk, lock or service that it waits for"));
   }
   if (member.more_stuck_actors > 0)
-    add(absl::StrCat("has ", member.more_stuck_actors, " more stuck actors"));
+    add(absl::StrCat("has ", member.more_stuck_actors,
+                     member.more_stuck_actors == 1 ? " more stuck actor" : " more stuck actors"));
+  for (const internal::ReportedFailingKind& of : member.failing_kinds) {
+    add(absl::StrCat("can't start actors of the kind ", internal::Quoted(of.kind), ": ", of.starts,
+                     " starts in a row have failed, the last of ", internal::Quoted(of.actor), " ",
+                     TimeText(seconds(of.age_ms / 1000)), " ago: ", internal::Escaped(of.error)));
+  }
   const double warned_of =
       member.certificate_warning_days.value_or(internal::kCertificateWarningDays);
   if (const double days = member.certificate_days.value_or(warned_of); days < warned_of)
@@ -531,6 +539,7 @@ MemberReports ForPublicPage(MemberReports reports) {
     directory.etcd_problem = std::move(texts.etcd_problem);
     directory.discovery = std::move(texts.discovery);
     for (internal::ReportedLink& link : member.links) link.error = link.kind;
+    for (internal::ReportedFailingKind& of : member.failing_kinds) of.error = of.public_error;
   }
   reports.is_public = true;
   return reports;

@@ -73,6 +73,9 @@ json::object SpanOf(const TracedCall& call, const std::function<uint64_t()>& ran
                             Attribute("rpc.request.size", call.request_bytes),
                             Attribute("rpc.response.size", call.response_bytes)};
   if (call.queued_ns > 0) attributes.push_back(Attribute("grid.queued_ns", call.queued_ns));
+  if (!call.actor.empty()) attributes.push_back(Attribute("grid.actor", call.actor));
+  if (!call.message_type.empty())
+    attributes.push_back(Attribute("grid.message_type", call.message_type));
   AddPeerAddress(call.address, &attributes);
   if (call.status != "OK") attributes.push_back(Attribute("error.type", call.status));
   span["attributes"] = std::move(attributes);

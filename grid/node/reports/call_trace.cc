@@ -31,10 +31,23 @@ constexpr size_t kMostWaiting = 2'000;
 constexpr int kRoundsToFollow =
     10;  // of kTracePause, until members are looked for that are not followed
 
-// Reads the actor, the type and the outcome of a message, because its call is OK even if the actor fails.
+bool IsDelivery(const EndedCall& call) {
+  return call.handler == kActorDeliver.value() || call.handler == kActorDeliverMany.value();
+}
+
+// Whether `call` has only brought messages, whose ends have their own rows (message_ends.h). Any other
+// error is the manager's, which has rejected the call.
+bool OnlyCarriesMessages(const EndedCall& call) {
+  using enum absl::StatusCode;
+  return call.served && IsDelivery(call) && call.actor.empty() &&
+         (call.code == kOk || call.code == kDeadlineExceeded || call.code == kCancelled);
+}
+
+// Reads the actor, the type and the outcome of an outgoing message, because its call is OK even if the
+// actor fails.
 void InspectDelivery(EndedCall& call, bool is_request, BytesView payload) {
+  if (!IsDelivery(call)) return;
   const bool to_many = call.handler == kActorDeliverMany.value();
-  if (!to_many && call.handler != kActorDeliver.value()) return;
   if (!is_request) {
     const size_t index = to_many ? std::min(kIndexBytes, payload.size()) : 0;
     if (call.code == absl::StatusCode::kOk) call.code = ErrorCodeIn(payload.subspan(index));
@@ -67,7 +80,7 @@ class Feed {
     waiting_.calls.push_back(
         {.member = member_,
          .served = call.served,
-         .peer = call.peer,
+         .peer = call.peer.empty() ? member_ : call.peer,
          .handler = call.handler,
          .subroute = call.subroute,
          .status = absl::StatusCodeToString(call.code),
@@ -113,9 +126,9 @@ class Feed {
     return (question_.spans ? random_() : ++seen_) % question_.one_of == 0;
   }
   bool IsWanted(const EndedCall& call) const {
-    const bool message = call.handler == reserved::kDeliver.value() ||
-                         call.handler == reserved::kDeliverMany.value() ||
-                         call.handler == reserved::kTopicStream.value();
+    if (OnlyCarriesMessages(call)) return false;
+    const bool message =
+        !call.actor.empty() || IsDelivery(call) || call.handler == reserved::kTopicStream.value();
     const bool own =
         !message && call.handler >= HandlerId::kFirstOwn && call.handler <= HandlerId::kLastOwn;
     if (question_.handler == 0 ? own : call.handler != question_.handler) return false;

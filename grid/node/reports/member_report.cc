@@ -121,12 +121,8 @@ std::map<std::string, uint64_t> RejectedCalls(const ManagerStats& stats,
       if (const auto found = counts->find(reason); found != counts->end()) rejected.insert(*found);
     }
   }
-  if (actors == nullptr) return rejected;
-  const auto& counters = SystemCore::Of(*actors).runtime().counters;
-  rejected["mailbox-full"] =
-      counters.Sum(&ActorStats::rejected_full) + counters.Sum(&ActorStats::waiting_rejected);
-  rejected["unknown-message-type"] = counters.Sum(&ActorStats::unknown_type);
-  rejected["delivery-limit"] = counters.Sum(&ActorStats::delivery_limit);
+  if (actors != nullptr)
+    rejected["start-failed"] = SystemCore::Of(*actors).runtime().failing_kinds.total();
   return rejected;
 }
 
@@ -253,6 +249,17 @@ MemberReport ReportOf(const Manager& manager, const ActorSystem* actors) {
     if (report.stuck_actors.size() < kMaxReportedStuck) report.stuck_actors.insert(actor);
   }
   report.more_stuck_actors = of_actors.stuck - report.stuck_actors.size();
+  const ActorRuntime& runtime = SystemCore::Of(*actors).runtime();
+  const TimePoint now = runtime.clock->Now();
+  for (const auto& [kind, failures] : runtime.failing_kinds.At(now)) {
+    if (report.failing_kinds.size() == kMaxReportedStuck) break;
+    report.failing_kinds.push_back({.kind = kind,
+                                    .actor = failures.actor,
+                                    .error = ReportedText(std::string(failures.error.message())),
+                                    .public_error = ReportedText(PublicReason(failures.error)),
+                                    .starts = failures.in_a_row,
+                                    .age_ms = ReportedMs(now - failures.at)});
+  }
   std::map<std::string, ReportedKind> kinds;
   for (const auto& [path, count] : of_actors.residents_by_kind) kinds[path].actors = count;
   for (const auto& [path, count] : of_actors.waiting_by_kind) kinds[path].waiting = count;

@@ -109,6 +109,14 @@ struct ReportedStuck {
   int64_t overdue_ms = 0;
   MSGPACK_DEFINE_MAP(handler, name, subroute, calls, overdue_ms);
 };
+// As FailingKinds::Failures.
+struct ReportedFailingKind {
+  std::string kind = {}, actor = {}, error = {};
+  std::string public_error = {};  // for pages that need no token
+  uint64_t starts = 0;
+  int64_t age_ms = 0;
+  MSGPACK_DEFINE_MAP(kind, actor, error, public_error, starts, age_ms);
+};
 // As CallInFlight.
 struct ReportedCall {
   uint16_t handler = 0;
@@ -153,10 +161,12 @@ struct MemberReport {
   std::vector<uint16_t> unknown_handlers = {};  // as HandlerCalls::Unknown
   bool saturated = false;       // the last of `setting_problems` is about a saturated I/O thread
   std::string error_kind = {};  // of `error`, set by the member that has asked; not sent
+  std::vector<ReportedFailingKind> failing_kinds = {};
   MSGPACK_DEFINE_MAP(member, error, served, called, links, kinds, version, waiting_by_name,
                      directory, certificate_days, certificate_warning_days, setting_problems,
                      cluster, program, stuck, more_stuck, in_flight, denied, blocked_io_threads,
-                     stuck_actors, more_stuck_actors, rejected, unknown_handlers, saturated);
+                     stuck_actors, more_stuck_actors, rejected, unknown_handlers, saturated,
+                     failing_kinds);
 };
 
 struct ReportsQuestion {

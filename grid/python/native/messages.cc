@@ -91,7 +91,12 @@ void StopActor(ReplyTo reply, const NodeHandle& node, const std::string& name,
                         ? kMaxTime
                         : std::min<Period>(request.timeout - request.limit + limit, kMaxTime);
   request.limit = limit;
-  node->WithDirectory().starter().Stop(request, [reply](const auto& end) { reply(end.status()); });
+  node->WithDirectory().starter().Stop(request, [reply, name](const auto& end) {
+    if (!end.ok() || !end->killed) return reply(end.status());
+    const absl::Status killed = absl::DataLossError(
+        name + " was killed before it had stopped; its queued messages were dropped");
+    reply(WithDelivery(killed, Delivery::kExecuted));
+  });
 }
 
 void ListNames(ReplyTo reply, const NodeHandle& node, const std::string& path) {

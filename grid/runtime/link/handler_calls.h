@@ -40,6 +40,7 @@ class HandlerCalls {
   void Retire(const HandlerEntry& entry, CallLedger& ledger);
   const CalledNames& names() const { return *names_; }
   CallWatch& watch() const { return *watch_; }
+  const std::shared_ptr<CallWatch>& shared_watch() const { return watch_; }
   void AddTo(const WorkerPool& workers, ManagerStats* stats) const;
   // The last few handlers on each I/O thread that peers have called in vain.
   std::set<uint16_t> Unknown() const;

@@ -103,6 +103,7 @@ class Browser {
                                      {"text", key == kEnter ? "\r" : ""}});
     }
   }
+  void TrustAnyCertificate() { Ask("Security.setIgnoreCertificateErrors", {{"ignore", true}}); }
   void Type(const std::string& text) { Ask("Input.insertText", {{"text", text}}); }
 
   // The whole page, as a PNG.

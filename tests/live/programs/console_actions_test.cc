@@ -100,7 +100,7 @@ TEST_F(GuardedConsoleTest, ListsAndStopsActors_AfterItsOwnMemberWasDrained) {
   EXPECT_EQ(browser_.Evaluate("$('unnamed').textContent"), "");
 }
 
-TEST_F(GuardedConsoleTest, WarnsOfTheLimitOfAStop_AndShowsAKillAsAFailure) {
+TEST_F(GuardedConsoleTest, WarnsOfTheLimitOfAStop_AndShowsAKillForEachAction) {
   ASSERT_TRUE(StartActor("demo/sleeper/7"));
   const Arguments ask = {kGridctl,    "ask", "demo/sleeper/7", "200000",
                          "--timeout", "4m",  "--remote",       names_.node};
@@ -109,11 +109,15 @@ TEST_F(GuardedConsoleTest, WarnsOfTheLimitOfAStop_AndShowsAKillAsAFailure) {
   ASSERT_TRUE(Shows("mailboxes", "demo/sleeper/7"));
   ASSERT_TRUE(PressStop("demo/sleeper/7"));
   EXPECT_TRUE(Until("/30 s.*dropped/.test(window.asked)"));
-  ASSERT_TRUE(Says("killed"));
-  EXPECT_EQ(browser_.Evaluate("$('said').className"), "bad tone");
+  EXPECT_TRUE(Shows("names", "stopping"));
+  ASSERT_TRUE(AwaitUpdates(browser_));
+  ASSERT_TRUE(PressStop("demo/sleeper/7"));
+  ASSERT_TRUE(Until("$('said').innerText.split('was killed').length === 3"));
+  EXPECT_EQ(browser_.Evaluate("$('said').querySelectorAll('.bad').length"), 2);
   node_->Signal(SIGTERM);
   EXPECT_EQ(node_->Wait(kLimit), 0);
   EXPECT_THAT(node_->err(), HasSubstr(": failed: demo/sleeper/7 was killed"));
+  EXPECT_THAT(node_->err(), ::testing::Not(HasSubstr(": done")));
 }
 
 TEST_F(GuardedConsoleTest, MovesTheFocusToTheNextRow_AfterAStopByKeyboard) {
@@ -122,6 +126,15 @@ TEST_F(GuardedConsoleTest, MovesTheFocusToTheNextRow_AfterAStopByKeyboard) {
   ASSERT_TRUE(PressStop("demo/counter/1"));
   ASSERT_TRUE(Until("!names.names.some(({name}) => name === 'demo/counter/1')"));
   EXPECT_EQ(browser_.Evaluate("document.activeElement.ariaLabel"), "Stop demo/counter/2");
+}
+
+TEST_F(ConsoleTest, KeepsTheFocus_WhenTheMemberFilterIsClearedByKeyboard) {
+  browser_.Open(Url());
+  ASSERT_TRUE(Shows("verdict", "2 members"));
+  browser_.Evaluate("choose('" + names_.dialler + "'); $('scope').firstChild.focus()");
+  browser_.Press(Browser::kEnter);
+  EXPECT_EQ(browser_.Evaluate("chosen"), nullptr);
+  EXPECT_EQ(browser_.Evaluate("document.activeElement.dataset.key"), names_.dialler.c_str());
 }
 
 TEST_F(GuardedConsoleTest, BlamesItsOwnNode_IfThatIsDownDuringAnAction) {

@@ -54,6 +54,43 @@ TEST_F(GuardedConsoleTest, ListsTheActorAndTheMessageTypeOfACallInFlight) {
     return browser_.Evaluate(RowWith("inflight", "demo/sleeper/7") + ".includes('demo.message')") ==
            true;
   }));
+  browser_.Open(Url(), {.width = 360});
+  ASSERT_TRUE(Until("!token && $('token').checkVisibility()"));
+  Unlock("s\u00e9same");
+  ASSERT_TRUE(Shows("inflight", "running"));
+  EXPECT_EQ(browser_.Evaluate(R"js({
+    inFlight.calls = inFlight.calls.map(call => ({...call, stuck: true, ended: true}));
+    seen = [{...inFlight.calls[0], key: 1, ended_ms: 0, took_us: 9, status: 'RESOURCE_EXHAUSTED'}];
+    show();
+    const word = new Range();
+    word.selectNode($('calls').querySelector('.status').firstChild);
+    [$('inflight'), $('calls')].every(table => table.offsetWidth <= table.parentNode.offsetWidth) &&
+      word.getClientRects().length === 1
+  })js"),
+            true);
+}
+
+TEST_F(ConsoleTest, TracesTheFailureOfAnAcknowledgedMessage_AlsoInAProcessOfItsOwn) {
+  ASSERT_TRUE(StartActor("demo/crasher/near"));
+  ASSERT_EQ(Gridctl({"start", "demo/crasher/apart", "--placement", "isolated(spread)"}).status, 0);
+  browser_.Open(Url());
+  ASSERT_TRUE(Shows("names", "crasher"));
+  browser_.Evaluate("watch(true)");
+  ASSERT_TRUE(WaitUntil([&] {
+    Gridctl({"send", "demo/crasher/near", "1"});
+    return browser_.Evaluate(RowWith("calls", "demo/crasher/near")) != "";
+  }));
+  for (const std::string actor : {"demo/crasher/near", "demo/crasher/apart"}) {
+    EXPECT_EQ(Gridctl({"send", actor, "crash", "--ack", "delivered"}).status, 0);
+    EXPECT_TRUE(Until("seen.some(call => call.actor === '" + actor + "' && call.status !== 'OK')"));
+  }
+  EXPECT_TRUE(Until(RowWith("handlers", "demo/crasher") + ".includes('2 in all')"));
+
+  browser_.Evaluate("$('text').focus()");
+  browser_.Type("crasher/APART");
+  EXPECT_TRUE(Until("$('calls').rows.length === 2 && $('calls').innerText.includes('apart')"));
+  browser_.Type("ment");
+  EXPECT_TRUE(Shows("calls", "The filter hides all"));
 }
 
 TEST_F(ConsoleTest, TracesAnActorsFailure_WithTheActor) {

@@ -6,6 +6,7 @@
 #include <boost/asio/write.hpp>
 #include <future>
 #include <mutex>
+#include <stdexcept>
 
 #include "grid/admin.h"
 #include "grid/node.h"
@@ -23,6 +24,55 @@ class MountedConsoleTest : public ::testing::Test {
   using Tcp = boost::asio::ip::tcp;
   static constexpr SingleHandler<int, int> kSync{HandlerId{1001}, "disk.sync"};
 
+  // Passes the rest of its request to the actor that is named first. Fails at the end of that chain.
+  static constexpr MessageType<std::vector<std::string>, int> kPass{"pass"};
+  static constexpr MessageType<int, int> kWrite{"write"};
+  struct Teller final : Actor {
+    explicit Teller(std::mutex& disk) {
+      On(kPass, &Pass);
+      On(kWrite, [&disk](int number, ActorContext&) {
+        const std::lock_guard lock(disk);
+        return number;
+      });
+    }
+    static asio::awaitable<absl::StatusOr<int>> Pass(const std::vector<std::string>& chain,
+                                                     ActorContext& context) {
+      if (chain.empty()) co_return absl::DataLossError("the end");
+      const std::vector<std::string> rest(chain.begin() + 1, chain.end());
+      (co_await context.system().To(chain.front()).Call(kPass, rest)).IgnoreError();
+      co_return 1;
+    }
+  };
+
+  void HostTellers(const char* path, Activation activation, bool starts) {
+    Kind kind{.path = *Path::Parse(path)};
+    kind.activation = std::move(activation);
+    kind.factory = [this, starts](const StartArguments&) -> absl::StatusOr<std::unique_ptr<Actor>> {
+      if (!starts) throw std::runtime_error("no <b>database</b>");
+      return std::make_unique<Teller>(disk_);
+    };
+    node_.Host(std::move(kind));
+  }
+  // Calls the first actor until the table of live calls has a failed row with both texts.
+  bool TracesFailure(const std::vector<std::string>& chain, const std::string& actor,
+                     const std::string& status) {
+    browser_.Evaluate("$('errors').checked = true; watch(true)");
+    const std::vector<std::string> rest(chain.begin() + 1, chain.end());
+    return WaitUntil([&] {
+      node_.To(chain.front()).CallBlocking(kPass, rest).IgnoreError();
+      return browser_.Evaluate(RowWith("calls", actor) + ".includes('" + status + "')") == true;
+    });
+  }
+  bool OpenAndStop(const std::string& actor) {
+    Open();
+    const std::string button = "document.querySelector('[aria-label^=\"Stop " + actor + "\"]')";
+    if (!Until(button)) return false;
+    browser_.Evaluate("$('token').value = 'sesame'; $('unlock').requestSubmit()");
+    if (!Until(button + ".checkVisibility()")) return false;
+    browser_.Evaluate("window.confirm = () => true; " + button + ".click()");
+    return true;
+  }
+
   void SetUp() override {
     WriteFile(dir_.File("token"), "sesame\n");
     const auto sync = [this](const int& number) {
@@ -30,6 +80,9 @@ class MountedConsoleTest : public ::testing::Test {
       return number;
     };
     ASSERT_EQ(kSync.Register(node_.manager(), sync), absl::OkStatus());
+    HostTellers("bank/teller", Activation::OnCall(), /*starts=*/true);
+    HostTellers("bank/ledger", Activation::OnCall(), /*starts=*/false);
+    HostTellers("bank/guard", Activation::Count(1), /*starts=*/true);
     admin_ = Admin::Start(node_, {.token_file = dir_.File("token"), .log = log_}).value();
     ASSERT_EQ(node_.Start(), absl::OkStatus());
     boost::asio::co_spawn(server_, AcceptAll(), boost::asio::detached);
@@ -103,6 +156,37 @@ TEST_F(MountedConsoleTest, ShowsTracesAndChanges) {
   browser_.Evaluate("$('level').value = 'debug'; $('set').click()");
   EXPECT_TRUE(WaitUntil([&] { return log_->level() == LogLevel::kDebug; }));
   EXPECT_THAT(browser_.errors(), IsEmpty());
+}
+
+TEST_F(MountedConsoleTest, ShowsAKindThatCannotStart_InFiguresRowsAndProblems) {
+  Open();
+  ASSERT_TRUE(Until("$('names').innerText.includes('sys')"));
+  EXPECT_TRUE(TracesFailure({"bank/ledger/1"}, "bank/ledger/1 pass", "INTERNAL"));
+  EXPECT_TRUE(TracesFailure({"bank/ledger/1"}, "start bank/ledger/1", "INTERNAL"));
+  EXPECT_TRUE(Until("/kind bank.ledger.*no <b>database/.test($('problems').innerText)"));
+  EXPECT_TRUE(Until(RowWith("handlers", "bank/ledger pass") + ".includes('in all')"));
+  EXPECT_GT(node_.actors().Stats().start_failed, 0u);
+}
+
+TEST_F(MountedConsoleTest, TracesTheFailureOfAnActorThatAnotherOneHasCalled) {
+  Open();
+  ASSERT_TRUE(Until("$('names').innerText.includes('sys')"));
+  EXPECT_TRUE(TracesFailure({"bank/teller/outer", "bank/teller/inner"}, "inner", "DATA_LOSS"));
+  EXPECT_EQ(browser_.Evaluate(RowWith("calls", "outer")), "");
+}
+
+TEST_F(MountedConsoleTest, SaysThatAKilledActorWaitsForItsHandler) {
+  const std::lock_guard hung(disk_);
+  ASSERT_TRUE(node_.To("bank/teller/1", {.acknowledge = Acknowledgement::kDelivered})
+                  .SendBlocking(kWrite, 1)
+                  .ok());
+  ASSERT_TRUE(OpenAndStop("bank/teller/1"));
+  EXPECT_TRUE(Until("/was killed.*until its running handler returns/.test($('said').innerText)"));
+}
+
+TEST_F(MountedConsoleTest, SaysThatASupervisedActorWillReturn) {
+  ASSERT_TRUE(OpenAndStop("bank/guard/"));
+  EXPECT_TRUE(Until("/stopped; its supervisor will start it again/.test($('said').innerText)"));
 }
 
 TEST_F(MountedConsoleTest, NamesASlowHandler_AndKeepsItsLatency_InANarrowWindow) {

@@ -30,6 +30,44 @@ TEST(SecuredConsole, AsksForTheAdminToken_AndThenShowsNamesAndCalls) {
   EXPECT_TRUE(browser.Until(locked, kLimit));
 }
 
+TEST(SecuredConsole, TracesAndStopsActors_BehindATlsProxy) {
+  Browser browser;
+  const TempDir dir;
+  const Names names;
+  WriteFile(dir.File("admin"), "sesame\n");
+  ASSERT_EQ(RunProgram({kGridctl, "certificates", dir.File("tls"), "--member", "127.0.0.1"}).status,
+            0);
+  const std::string proxy = AddressOf(names.dialler), files = dir.File("tls/member-127.0.0.1");
+  std::string paths;
+  for (const char* kind : {"client_body", "proxy", "fastcgi", "uwsgi", "scgi"})
+    absl::StrAppend(&paths, kind, "_temp_path ", dir.File(kind), ";");
+  WriteFile(dir.File("nginx.conf"),
+            absl::StrCat("daemon off; master_process off; pid ", dir.File("pid"),
+                         "; events {} http { access_log off; ", paths, "server { listen ", proxy,
+                         " ssl; ssl_certificate ", files, ".pem; ssl_certificate_key ", files,
+                         ".key; location / { proxy_pass ", names.other, "; } } }"));
+  NeedProgram("/usr/sbin/nginx");
+  const Process nginx({"/usr/sbin/nginx", "-e", dir.File("log"), "-c", dir.File("nginx.conf")});
+  const auto node = StartNode({"--local", names.node, "--kinds", "demo", "--admin",
+                               AddressOf(names.other), "--admin-token-file", dir.File("admin"),
+                               "--allow-origin", "https://" + proxy, "--start-timeout", "1m"});
+  ASSERT_TRUE(WaitUntil([&] { return !ReadWholeFile(dir.File("pid")).empty(); }));
+  ASSERT_EQ(RunProgram({kGridctl, "start", "demo/sleeper/1", "--remote", names.node}).status, 0);
+
+  browser.TrustAnyCertificate();
+  browser.Open("https://" + proxy + "/console");
+  ASSERT_TRUE(browser.Until("$('token').checkVisibility()", kLimit));
+  browser.Evaluate("$('token').value = 'sesame'; $('unlock').requestSubmit()");
+  ASSERT_TRUE(browser.Until("document.querySelector('#names button')", kLimit));
+  browser.Evaluate("watch(true)");
+  EXPECT_TRUE(WaitUntil([&] {
+    RunProgram({kGridctl, "ask", "demo/sleeper/1", "never", "--remote", names.node});
+    return browser.Evaluate(RowWith("calls", "demo/sleeper/1") + ".includes('INVALID')") == true;
+  }));
+  browser.Evaluate("window.confirm = () => true; document.querySelector('#names button').click()");
+  EXPECT_TRUE(browser.Until("$('said').innerText.includes('demo/sleeper/1 stopped')", kLimit));
+}
+
 // The members know each other only through etcd.
 class ConsoleOnEtcdTest : public GuardedConsoleTest {
  protected:

@@ -127,7 +127,7 @@ class LastingActorsTest : public ::testing::Test {
   void StopActor(int key, StopMode mode) {
     internal::SystemCore::Of(simulation_->actors(0))
         .StopActor(*Name::Parse(absl::StrCat("t/sum/", key)), 0, mode,
-                   Completion<absl::Status>([](const absl::Status&) {}));
+                   Completion<internal::StopOutcome>([](const auto&) {}));
     simulation_->RunFor(milliseconds(10));
   }
   absl::Status StopMember(int node) {

@@ -858,7 +858,7 @@ TEST_F(HookPublicationsTest, JobIsLostIfItsMovingWorkerIsStoppedInstead) {
   StartGuest([&](ActorContext&) { return jobs.Send(kLine, std::string("0")); });
   internal::SystemCore::Of(fleet_.simulation.actors(kHost))
       .StopActor(*Name::Parse("jobs/workers/1"), 0, StopMode::kAfterQueue,
-                 Completion<absl::Status>([](const absl::Status&) {}));
+                 Completion<internal::StopOutcome>([](const auto&) {}));
   fleet_.simulation.RunFor(seconds(70));
   EXPECT_EQ(fleet_.simulation.actors(kOtherHost).Stats().publications_lost, 1u);
 }

@@ -66,14 +66,17 @@ class FakeActors final : public internal::ActorHost {
     found->second.held.Update(std::move(attributes), milliseconds(0), [](const absl::Status&) {});
   }
   void StopActor(const Name& name, uint64_t epoch, StopMode mode,
-                 Completion<absl::Status> completion) override {
+                 Completion<internal::StopOutcome> completion) override {
     const auto found = running_.find(name);
     if (found == running_.end() || (epoch != 0 && found->second.held.epoch() != epoch)) {
-      return completion(absl::NotFoundError(name.text() + " is not here"));
+      return completion({absl::NotFoundError(name.text() + " is not here")});
     }
     Running& running = found->second;
+    if (mode == StopMode::kKill) {
+      Drop(name, running.held.epoch(), /*killed=*/true);
+      return completion({});
+    }
     running.waiting.push_back(std::move(completion));
-    if (mode == StopMode::kKill) return Drop(name, running.held.epoch());
     running.timer = std::make_unique<LoopTimer>(
         io_, *clock_, [this, name, epoch = running.held.epoch()] { Drop(name, epoch); });
     running.timer->Set(clock_->Now() + queue);
@@ -100,16 +103,16 @@ class FakeActors final : public internal::ActorHost {
  private:
   struct Running {
     Registration held;
-    std::vector<Completion<absl::Status>> waiting;
+    std::vector<Completion<internal::StopOutcome>> waiting;
     std::unique_ptr<LoopTimer> timer;
   };
 
-  void Drop(const Name& name, uint64_t epoch) {
+  void Drop(const Name& name, uint64_t epoch, bool killed = false) {
     const auto found = running_.find(name);
     if (found == running_.end() || found->second.held.epoch() != epoch) return;
     Running running = std::move(found->second);
     running_.erase(found);
-    for (auto& completion : running.waiting) completion(absl::OkStatus());
+    for (auto& completion : running.waiting) completion({absl::OkStatus(), killed});
   }
 
   asio::io_context& io_;

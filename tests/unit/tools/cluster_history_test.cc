@@ -91,6 +91,18 @@ TEST(ClusterHistoryTest, StreamsCountAsCalls_ButNotInTheLatency) {
   EXPECT_LT(history.Json().at("members").at("a").at("p99_us").at(0).as_double(), 10.0);
 }
 
+TEST(ClusterHistoryTest, DoesNotWarnOfAKindThatTheMemberOnlyCalls) {
+  for (const bool hosted : {false, true}) {
+    ClusterHistory history;
+    history.Add({.members = {{.member = "a"}}}, TimePoint());
+    internal::ReportedHandler add{.calls = 1, .errors = {{"DEADLINE_EXCEEDED", 1}}, .kind = "cart"};
+    if (hosted) add.queued.counts = {1};
+    history.Add({.members = {{.member = "a", .served = {add}}}},
+                TimePoint(ClusterHistory::kPeriod));
+    EXPECT_EQ(history.TimeoutWarnings().size(), hosted ? 1u : 0u);
+  }
+}
+
 TEST(ClusterHistoryTest, WarnsOnlyWhileRecentCallsMostlyTimeOut) {
   ClusterHistory history;
   TimePoint now;

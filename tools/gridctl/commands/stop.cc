@@ -55,9 +55,13 @@ bool PrintStopped(const Entry& entry, const absl::StatusOr<StopResult>& stopped,
     return PrintJson(out);
   }
   if (!stopped.ok()) {
-    admin::PrintError("gridctl",
-                      absl::StrCat(name, ": ", stopped.status().message(), " (",
-                                   std::string(DeliveryName(DeliveryOf(stopped.status()))), ")"));
+    const char* const hint = absl::IsDeadlineExceeded(stopped.status())
+                                 ? "; a killed actor keeps its name until its handler returns"
+                                 : "";
+    admin::PrintError(
+        "gridctl",
+        absl::StrCat(name, ": ", stopped.status().message(), " (",
+                     std::string(DeliveryName(DeliveryOf(stopped.status()))), ")", hint));
     return true;
   }
   return PrintLine(

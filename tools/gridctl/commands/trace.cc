@@ -89,8 +89,8 @@ void AddTrace(CLI::App& app, Command* chosen) {
   AddClientFlags(*command, &flags->client);
   command->add_flag("--all", flags->question.of_all, "trace the calls of all members");
   AddHandlerOption(*command, "--handler", &flags->handler,
-                   "only this id or name; default: the application's handlers and actor messages "
-                   "(231, 234, 239)");
+                   "only this id or name; default: the application's handlers, messages to actors "
+                   "(231, 234, 239) and their failed starts (232)");
   command->add_option("--peer", flags->question.peer, "only with a peer whose name contains this");
   command->add_flag("--errors", flags->question.only_errors, "only failed calls");
   admin::AddDurationOption(*command, "--slower", &flags->slower,

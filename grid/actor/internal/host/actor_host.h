@@ -37,6 +37,13 @@ struct LocalActor {
   std::optional<TimePoint> idle_since;                  // nothing: it is busy, or stopping
   std::optional<uint64_t> kind_version = std::nullopt;  // as in ActorOptions
   bool stopping = false;
+  bool supervised = false;  // as in ActorOptions
+};
+
+// How an actor has stopped. All callers that wait for the stop get the same.
+struct StopOutcome {
+  absl::Status status;
+  bool killed = false;
 };
 
 class ActorHost {
@@ -74,12 +81,15 @@ class ActorHost {
   // Completes with OK once the actor has stopped and its name is given back. May be called several
   // times for one actor, and a later mode may be harder than the earlier one. `epoch`: of the
   // registration; 0: whichever there is. kNotFound when it is not here. kDataLoss when it has stopped
-  // without finishing its stop hook, unless `mode` is kKill.
+  // without finishing its stop hook. A caller whose `mode` is kKill gets neither that nor `killed`.
   virtual void StopActor(const Name& name, uint64_t epoch, StopMode mode,
-                         Completion<absl::Status> completion) = 0;
+                         Completion<StopOutcome> completion) = 0;
   // The same for a stop that the library begins (ResidentBox::Retire), whatever becomes of the hook.
   virtual void RetireActor(const Name& name, uint64_t epoch, Completion<absl::Status> completion) {
-    StopActor(name, epoch, StopMode::kAfterQueue, std::move(completion));
+    StopActor(name, epoch, StopMode::kAfterQueue,
+              Completion<StopOutcome>([done = std::move(completion)](StopOutcome outcome) mutable {
+                done(std::move(outcome.status));
+              }));
   }
   // As RetireActor. If the actor has ended as a subscriber with an exclusive name, this completes with the
   // attributes of its start.

@@ -147,7 +147,7 @@ const Actor::Behaviour* ActorCell::Examine(Letter& letter, const TurnClock& time
   last_behaviour_.store(behaviour, std::memory_order_relaxed);
   LetterCounters& counters = CountersOf(letter);
   counters.Begin(letter.body().size(), now - letter.arrived);
-  letter.reply.Observe(answers_, &counters);
+  runtime_->ends.Observe(name().text(), letter, answers_, counters);
   return behaviour;
 }
 
@@ -162,7 +162,7 @@ void ActorCell::OnUnknownType(Letter& letter) {
   const bool for_all = letter.sender != nullptr && letter.sender->for_all;
   if (!by_pattern && !(for_all && options_.attributes.contains(kSingleUseName))) {
     Count(runtime_->counters[&ActorStats::unknown_type]);
-    return letter.reply.Refuse(UnknownTypeError(name().text(), letter.type()));
+    return Refuse(letter, UnknownTypeError(name().text(), letter.type()));
   }
   Count(runtime_->counters[&ActorStats::skipped_type]);
   if (runtime_->skipped_types.IsNew(letter.type())) {
@@ -173,14 +173,6 @@ void ActorCell::OnUnknownType(Letter& letter) {
                      "\", because it has subscribed to another type"));
   }
   if (letter.reply) letter.reply.Answer(Buffer());
-}
-
-LetterCounters& ActorCell::CountersOf(const Letter& letter) {
-  // Keep the counters that all kinds share beyond the limit, because each search would fail again.
-  if (counters_ == nullptr || (counters_->type() != letter.type() && counters_->kind() != "*")) {
-    counters_ = &runtime_->letters.Of(KindOfName(name().text()), letter.type());
-  }
-  return *counters_;
 }
 
 TimePoint ActorCell::BeginCall(const Letter& letter) {
@@ -392,6 +384,7 @@ asio::awaitable<void> ActorCell::RunLane(Letter letter,
       // An operation that a kill has cancelled is no failure.
       interrupted_ = true;
       if (acknowledged) ++runtime_->lost;
+      if (exception != nullptr) current->reply.Fail(absl::AbortedError("killed"));
     } else if (exception != nullptr) {
       OnHandlerException(*current, exception);
     }

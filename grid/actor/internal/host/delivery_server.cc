@@ -37,6 +37,23 @@ TimePoint NestedDeadline(const RequestContext& context) {
   return WithoutExcess(context.deadline(), context.excess_us());
 }
 
+// Whether a refusal ends the message here, and not at its sender (message_ends.h).
+bool EndsAtRefusal(const ArrivedDelivery& arrived, const RequestContext& context) {
+  return context.caller().is_client || arrived.publication.has_value();
+}
+
+EndedMessage MessageIn(const ArrivedDelivery& arrived, size_t index, BytesView payload,
+                       const RequestContext& context) {
+  const BytesView content = payload.subspan(arrived.type_offset);
+  return {.actor = arrived.header.targets[index].name,
+          .type = AsText(content.first(arrived.header.type_bytes)),
+          .sender = context.caller(),
+          .meta = context.meta(),
+          .begun = context.received(),
+          .bytes = content.size() - arrived.header.type_bytes,
+          .published = arrived.publication.has_value()};
+}
+
 // The sender of a delivery. For a process that names no actor, one object serves many letters.
 std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
                                        const RequestContext& context) {
@@ -50,7 +67,9 @@ std::shared_ptr<const Sender> SenderOf(const ArrivedDelivery& arrived,
                   .excess_us = context.excess_us()};
     if (arrived.publication.has_value()) sender.set_topic(arrived.header.topic);
     if (!context.meta().empty()) {
-      sender.meta = std::make_shared<const KeptCallMeta>(context.meta());
+      CallMeta meta = context.meta();
+      if (arrived.header.targets.size() > 1) meta.span = 0;  // each target gets its own
+      sender.meta = std::make_shared<const KeptCallMeta>(meta);
     }
     return std::make_shared<const Sender>(std::move(sender));
   };
@@ -135,23 +154,25 @@ class DeliveryServer::Single final : public OutcomeSink,
                                      public DescribedCall {
  public:
   Single(DeliveryServer& server, RequestContext& context, SingleReply reply, std::string_view name,
-         std::string_view type)
+         const Letter& letter)
       : server_(server),
         context_(context),
         runtime_(*server.runtime_),
         nested_deadline_(NestedDeadline(context)),
         reply_(std::move(reply)),
+        published_(letter.sender->publication.has_value()),
+        body_bytes_(letter.body().size()),
         name_bytes_(name.size()),
-        name_and_type_(name.size() + type.size()) {
+        name_and_type_(name.size() + letter.type_bytes) {
     name.copy(name_and_type_.data(), name.size());
-    type.copy(name_and_type_.data() + name.size(), type.size());
+    letter.type().copy(name_and_type_.data() + name.size(), letter.type_bytes);
   }
 
   // Makes the Single of a request, which answers `letter` and passes a cancellation on to it.
   static void Attach(DeliveryServer& server, RequestContext& context, SingleReply reply,
                      std::string_view name, Letter& letter) {
     auto shared = std::allocate_shared<Single>(RecyclingAllocator<Single>(), server, context,
-                                               std::move(reply), name, letter.type());
+                                               std::move(reply), name, letter);
     Single& single = *shared;
     single.reply_.Watch(shared);
     letter.cancellation = {shared, &single.cancellation_};
@@ -172,7 +193,12 @@ class DeliveryServer::Single final : public OutcomeSink,
   }
   void Complete(LetterOutcome outcome) override {
     if (!sink_answers_ && IsLateError(outcome, nested_deadline_, runtime_)) return;
-    if (SinkAnswers()) Answer(std::move(outcome));
+    if (!SinkAnswers()) return;
+    if (!outcome.ok() && (published_ || context_.caller().is_client) &&
+        IsRefusal(outcome.status()) && ClaimFailure()) {
+      server_.runtime_->ends.OnUnhandled(Message(), outcome.status());
+    }
+    Answer(std::move(outcome));
   }
   bool ClaimFailure() override { return !failed_.exchange(true); }
   void OnCancel(const absl::Status& why) override {
@@ -180,7 +206,7 @@ class DeliveryServer::Single final : public OutcomeSink,
     ActorRuntime& runtime = *server_.runtime_;
     if (IsTimeout(context_.received(), context_.deadline(), runtime.clock->Now()) &&
         ClaimFailure()) {
-      runtime.letters.CountTimeout(actor(), message_type());
+      runtime.ends.OnTimeout(Message());
     }
     cancellation_.Cancel(why);
     Answer(why);
@@ -194,6 +220,10 @@ class DeliveryServer::Single final : public OutcomeSink,
   // True for the first caller, which must Answer.
   bool Claim() { return !claimed_.exchange(true); }
   bool SinkAnswers() { return sink_answers_ = sink_answers_ || Claim(); }
+  EndedMessage Message() const {
+    return {actor(),     message_type(), context_.caller(), context_.meta(), context_.received(),
+            body_bytes_, published_};
+  }
   void Answer(LetterOutcome&& outcome) {
     --server_.open();
     reply_(Encoded(std::move(outcome), context_));
@@ -208,6 +238,8 @@ class DeliveryServer::Single final : public OutcomeSink,
   std::shared_ptr<Single> as_sink_;
   std::atomic<bool> claimed_{false}, failed_{false};
   bool sink_answers_ = false;
+  const bool published_;
+  const size_t body_bytes_;
   Cancellation cancellation_;
   // A copy, because the actor may have dropped the message by the time of its deadline.
   const size_t name_bytes_;
@@ -218,14 +250,17 @@ class DeliveryServer::Single final : public OutcomeSink,
 class DeliveryServer::Many final : public std::enable_shared_from_this<Many> {
  public:
   // `admitted`: how many of max_deliveries the targets have taken: all or none.
-  Many(std::shared_ptr<DeliveryServer> server, Stream stream, size_t targets, size_t admitted,
-       TimePoint nested_deadline)
+  // `arrived` refers to the stream's initial payload.
+  Many(std::shared_ptr<DeliveryServer> server, Stream stream, const RequestContext& context,
+       ArrivedDelivery arrived, size_t admitted)
       : server_(std::move(server)),
         stream_(std::move(stream)),
-        left_(targets),
-        counted_(targets, false),
+        context_(context),
+        arrived_(std::move(arrived)),
+        left_(arrived_.header.targets.size()),
+        counted_(left_, false),
         admitted_(admitted),
-        nested_deadline_(nested_deadline) {}
+        nested_deadline_(NestedDeadline(context)) {}
 
   struct Sink final : OutcomeSink, RecyclingNew<Sink> {
     Sink(std::shared_ptr<Many> all, uint32_t target) : many(std::move(all)), index(target) {}
@@ -243,17 +278,13 @@ class DeliveryServer::Many final : public std::enable_shared_from_this<Many> {
   };
 
   // The stream was cancelled. If that is a timeout, counts it for the targets that have not responded.
-  void CountTimeouts(const RequestContext& context) {
+  void CountTimeouts() {
     ActorRuntime& runtime = *server_->runtime_;
     std::lock_guard lock(mutex_);
-    if (ended_ || !IsTimeout(context.received(), context.deadline(), runtime.clock->Now())) return;
-    const absl::StatusOr<ArrivedDelivery> arrived =
-        DecodeDelivery(stream_.initial(), counted_.size());
-    for (size_t i = 0; arrived.ok() && i < counted_.size(); ++i) {
-      if (std::exchange(counted_[i], true)) continue;
-      const BytesView type =
-          stream_.initial().subspan(arrived->type_offset, arrived->header.type_bytes);
-      runtime.letters.CountTimeout(arrived->header.targets[i].name, AsText(type));
+    if (ended_ || !IsTimeout(context_.received(), context_.deadline(), runtime.clock->Now()))
+      return;
+    for (size_t i = 0; i < counted_.size(); ++i) {
+      if (!std::exchange(counted_[i], true)) runtime.ends.OnTimeout(MessageTo(i));
     }
   }
 
@@ -264,7 +295,10 @@ class DeliveryServer::Many final : public std::enable_shared_from_this<Many> {
     {
       std::lock_guard lock(mutex_);
       if (ended_) return;
-      counted_[index] = true;
+      if (!std::exchange(counted_[index], true) && !outcome.ok() && IsRefusal(outcome.status()) &&
+          EndsAtRefusal(arrived_, context_)) {
+        server_->runtime_->ends.OnUnhandled(MessageTo(index), outcome.status());
+      }
       unwritten_.push_back(std::move(message));
     }
     WriteNext();
@@ -283,6 +317,12 @@ class DeliveryServer::Many final : public std::enable_shared_from_this<Many> {
   }
 
  private:
+  EndedMessage MessageTo(size_t index) const {
+    EndedMessage message = MessageIn(arrived_, index, stream_.initial(), context_);
+    message.meta.span = 0;
+    return message;
+  }
+
   // One at a time: the caller's window may hold them up, and there are as many as targets.
   void WriteNext() {
     Buffer message;
@@ -311,6 +351,8 @@ class DeliveryServer::Many final : public std::enable_shared_from_this<Many> {
 
   const std::shared_ptr<DeliveryServer> server_;
   Stream stream_;
+  const RequestContext& context_;  // this and the next are valid until `ended_`
+  const ArrivedDelivery arrived_;
   std::mutex mutex_;
   std::deque<Buffer> unwritten_ ABSL_GUARDED_BY(mutex_);
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
@@ -359,6 +401,8 @@ void DeliveryServer::ServeOne(Buffer request, RequestContext& context, SingleRep
   }
   if (absl::Status admitted = Admit(arrived->header); !admitted.ok()) {
     const uint64_t sender = Residents::SenderKey(context.caller());
+    if (IsRefusal(admitted) && EndsAtRefusal(*arrived, context))
+      runtime_->ends.OnUnhandled(MessageIn(*arrived, 0, request.view(), context), admitted);
     reply(Encoded(std::move(admitted), context));
     return residents_->Skip(To(arrived->header, 0), sender);
   }
@@ -380,10 +424,10 @@ void DeliveryServer::ServeMany(Stream stream, RequestContext& context) {
   const Buffer message = Buffer::CopyOf(stream.initial().subspan(arrived->type_offset));
   const std::shared_ptr<const Sender> sender = SenderOf(*arrived, context);
   const auto cancellation = std::make_shared<Cancellation>();
-  auto many = std::make_shared<Many>(shared_from_this(), std::move(stream), targets,
-                                     admitted.ok() ? targets : 0, NestedDeadline(context));
+  auto many = std::make_shared<Many>(shared_from_this(), std::move(stream), context, *arrived,
+                                     admitted.ok() ? targets : 0);
   context.OnCancel([&context, many, cancellation] {
-    many->CountTimeouts(context);
+    many->CountTimeouts();
     cancellation->Cancel(context.cancellation());
     many->End(context.cancellation());
   });

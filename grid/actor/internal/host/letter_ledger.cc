@@ -5,6 +5,7 @@
 
 #include "grid/base/light_mutex.h"
 #include "grid/base/totals.h"
+#include "grid/directory/name.h"
 #include "grid/runtime/link/stats_sum.h"
 
 namespace grid::internal {
@@ -28,6 +29,12 @@ void LetterCounters::Begin(size_t bytes, Duration waited) {
   own.calls.AddQueued(waited);
 }
 
+void LetterCounters::Add(size_t bytes) {
+  Stripe& own = OwnStripe();
+  std::lock_guard lock(own.mutex);
+  own.calls.Begin(bytes);
+}
+
 void LetterCounters::End(Duration took) {
   Stripe& own = OwnStripe();
   std::lock_guard lock(own.mutex);
@@ -47,7 +54,7 @@ HandlerStats LetterCounters::Sum() const {
   for (size_t i = 0; i < kStripes; ++i) AddCallStats(stripes_[i].calls, &sum);
   sum.in_handler = sum.duration;
   // A letter may begin on one thread and end on another, and letters go on meanwhile.
-  sum.running = sum.calls - std::min(sum.calls, sum.duration.count());
+  sum.running = sum.queued.count() - std::min(sum.queued.count(), sum.duration.count());
   return sum;
 }
 
@@ -67,11 +74,11 @@ void LetterLedger::Release(std::string_view kind) {
   ended_.erase(ended_.begin());
 }
 
-LetterCounters& LetterLedger::Of(std::string_view kind, std::string_view type) {
+LetterCounters& LetterLedger::Of(std::string_view kind, std::string_view type, size_t most) {
   Key key(kind, type);
   const auto find = [&] {
     const auto found = counters_.find(key);
-    if (found != counters_.end() || counters_.size() < kMost) return found;
+    if (found != counters_.end() || counters_.size() < most) return found;
     key = {"*", "*"};
     return counters_.find(key);
   };
@@ -86,16 +93,16 @@ LetterCounters& LetterLedger::Of(std::string_view kind, std::string_view type) {
   return *counters_.emplace(key, std::move(made)).first->second;
 }
 
-void LetterLedger::CountTimeout(std::string_view name, std::string_view type) {
-  const std::string_view kind = KindOfName(name);
+void LetterLedger::Count(std::string_view name, std::string_view type,
+                         absl::FunctionRef<void(LetterCounters&)> count) {
+  const std::string_view kind = KindOfName(name.substr(0, Path::kMaxBytes));
   {
     std::shared_lock lock(mutex_);
-    const auto first = counters_.lower_bound(Key(kind, ""));
-    const bool known = first != counters_.end() && first->first.first == kind;
-    if (!known && counters_.size() < kMost) return;
+    if (const auto found = counters_.find(Key(kind, type)); found != counters_.end())
+      return count(*found->second);
   }
   Hold(kind);
-  Of(kind, type).Answered(absl::DeadlineExceededError(""));
+  count(Of(kind, type, kMost / 2));
   Release(kind);
 }
 

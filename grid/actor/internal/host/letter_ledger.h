@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "grid/base/clock.h"
 #include "grid/stats.h"
@@ -39,6 +40,8 @@ class LetterCounters {
   const std::string& type() const { return type_; }
 
   void Begin(size_t bytes, Duration waited);
+  // In place of Begin and End, for a message without a handler.
+  void Add(size_t bytes);
   // `took` may be a little below 0 (TurnClock), and then counts as 0.
   void End(Duration took);
   // Before or after End, and not for every letter.
@@ -69,10 +72,11 @@ class LetterLedger {
   void Hold(std::string_view kind);
   void Release(std::string_view kind);
   // The result lives at least as long as `kind` is held.
-  LetterCounters& Of(std::string_view kind, std::string_view type);
-  // Counts a call to the actor `name` that has missed its deadline, wherever its message is. A kind
-  // that has no counters, such as one of plain mailboxes, gets none.
-  void CountTimeout(std::string_view name, std::string_view type);
+  LetterCounters& Of(std::string_view kind, std::string_view type, size_t most = kMost);
+  // Calls `count` with the counters of a message to the actor `name`, whose kind need not be held. Any
+  // sender can invent such messages, so they add pairs only up to half of kMost.
+  void Count(std::string_view name, std::string_view type,
+             absl::FunctionRef<void(LetterCounters&)> count);
   // By kind, then type.
   std::vector<HandlerStats> Sums() const;
 

@@ -73,17 +73,22 @@ bool MailboxEnd::Serve() {
         taken_at_ = now;
         taken_through_ = letter->arrived;
         found = std::move(letter);
+        Observe(*found);
         receiver = std::move(receiver_);
       }
     }
   }
   for (ReplyToken& token : delivered) token.Answer(Buffer());
   for (Letter& one : late) RefuseLate(one, now);
-  if (receiver) {
-    found->reply.Observe(answers_);
-    Finish(std::move(receiver), *std::move(found));
-  }
+  if (receiver) Finish(std::move(receiver), *std::move(found));
   return waits;
+}
+
+void MailboxEnd::Observe(Letter& letter) {
+  if (letter.reply.observed()) return;  // by the actor whose loop reads this mailbox
+  LetterCounters& counters = CountersOf(letter);
+  counters.Add(letter.body().size());
+  runtime_->ends.Observe(name().text(), letter, answers_, counters);
 }
 
 // Never inside what starts it.

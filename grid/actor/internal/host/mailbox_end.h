@@ -43,6 +43,7 @@ class MailboxEnd final : public ResidentBox {
   void Wake() override { Serve(); }
   // Gives the oldest letter to the Receive that waits. True: there is none, and it waits on.
   bool Serve();
+  void Observe(Letter& letter) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Finish(Receiver receiver, absl::StatusOr<Letter> result);
   void CancelReceive(uint64_t receive, asio::cancellation_type type);
 

@@ -144,24 +144,31 @@ void ResidentBox::OnAlarm() {
 
 // --- Letters that are never handled ---
 
+void ResidentBox::Refuse(Letter& letter, const absl::Status& why) const {
+  if (!letter.reply && !letter.reply.observed())
+    runtime_->ends.OnUnhandled(EndedMessage::Of(name_.text(), letter), why);
+  letter.reply.Refuse(why);
+}
+
 void ResidentBox::Settle(Letter& letter, MailboxQueue::PutResult& put) const {
   using Outcome = MailboxQueue::Outcome;
   if (put.delivered) put.delivered.Answer(Buffer());
   for (Letter& dropped : put.dropped) {
     Count(runtime_->counters[&ActorStats::dropped_oldest]);
-    dropped.reply.Refuse(AsDropped(FullError()));
+    Refuse(dropped, AsDropped(FullError()));
   }
   if (put.outcome == Outcome::kWaiting) Count(runtime_->counters[&ActorStats::waited]);
   if (put.outcome == Outcome::kClosed) RefuseClosed(letter);
   if (put.outcome == Outcome::kFull) {
     Count(runtime_->counters[&ActorStats::rejected_full]);
-    letter.reply.Refuse(FullError());
+    Refuse(letter, FullError());
   }
   if (put.outcome == Outcome::kNoCredit && !RefuseLate(letter, runtime_->clock->Now())) {
     Count(runtime_->counters[&ActorStats::waiting_rejected]);
-    letter.reply.Refuse(MailboxFullError(absl::StrCat(
-        name_.text(), kMailboxIsFull, ", and ", mailbox_.max_waiting, " messages or ",
-        mailbox_.max_bytes, " bytes wait for room (MailboxOptions::max_waiting, max_bytes)")));
+    Refuse(letter, MailboxFullError(absl::StrCat(
+                       name_.text(), kMailboxIsFull, ", and ", mailbox_.max_waiting,
+                       " messages or ", mailbox_.max_bytes,
+                       " bytes wait for room (MailboxOptions::max_waiting, max_bytes)")));
   }
 }
 
@@ -181,16 +188,16 @@ void ResidentBox::RefuseClosed(Letter& letter, const absl::Status& cause) const 
   if (!letter.reply) ++runtime_->lost;
   const absl::Status closed = ClosedBecause(name_.text(), cause);
   const bool unsubscribed = has_unsubscribed() && letter.sender->publication.has_value();
-  letter.reply.Refuse(unsubscribed ? WithFate(closed, TargetFate::kEnded) : closed);
+  Refuse(letter, unsubscribed ? WithFate(closed, TargetFate::kEnded) : closed);
 }
 
 void ResidentBox::RefuseExpired(Letter& letter) const {
   Count(runtime_->counters[&ActorStats::expired]);
   if (letter.reply && letter.reply.ClaimFailure()) {
-    runtime_->letters.CountTimeout(name_.text(), letter.type());
+    runtime_->ends.OnTimeout(EndedMessage::Of(name_.text(), letter));
   }
-  letter.reply.Refuse(absl::DeadlineExceededError(
-      absl::StrCat(name_.text(), ": the deadline passed in the mailbox")));
+  Refuse(letter, absl::DeadlineExceededError(
+                     absl::StrCat(name_.text(), ": the deadline passed in the mailbox")));
 }
 
 bool ResidentBox::IsLate(const Letter& letter, TimePoint now) {
@@ -205,8 +212,8 @@ bool ResidentBox::RefuseLate(Letter& letter, TimePoint now) const {
     return true;
   }
   Count(runtime_->counters[&ActorStats::cancelled]);
-  letter.reply.Refuse(absl::CancelledError(absl::StrCat(
-      name_.text(), ": cancelled in the mailbox: ", letter.cancellation->why().message())));
+  Refuse(letter, absl::CancelledError(absl::StrCat(name_.text(), ": cancelled in the mailbox: ",
+                                                   letter.cancellation->why().message())));
   return true;
 }
 

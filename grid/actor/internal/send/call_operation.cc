@@ -103,8 +103,8 @@ void CallOperation::OnAnswer(RawResult&& result, asio::io_context* io) {
 void CallOperation::Fail(const absl::Status& why) {
   if (!Claim()) return;
   // An invalid handle has no outbox.
-  Complete(
-      {.answer = core_->check().ok() ? core_->outbox().ErrorOf(*this, why, DeliveryOf(why)) : why});
+  if (!core_->check().ok()) return Complete({.answer = why});
+  CompleteWith(core_->outbox().ErrorOf(*this, why, DeliveryOf(why)), why);
 }
 
 bool CallOperation::End(absl::Status why) {
@@ -114,16 +114,24 @@ bool CallOperation::End(absl::Status why) {
   why = WithObstacle(why, withdrawal.obstacle);
   if (withdrawal.target != nullptr) {
     if (absl::IsDeadlineExceeded(why)) outbox.Failed(*withdrawal.target, why);
-    if (HasTimedOut() && ClaimFailure(0)) {
-      carrier_->CountTimeout(withdrawal.target->target, message_);
+    if (withdrawal.target->here && HasTimedOut() && ClaimFailure(0)) {
+      carrier_->OnTimeout(withdrawal.target->target, message_, begun_);
     }
     // The MessageCarrier may know that the message has never left.
     cancellation_.Cancel(why);
     CallCancellation::Cancel({shared_from_this(), &sent_.cancellation});
   }
   if (absl::IsCancelled(why)) ++core_->context().counters()[&ActorStats::verbs_cancelled];
-  Complete({.answer = outbox.ErrorOf(*this, why, Delivery::kNotSent)});
+  CompleteWith(outbox.ErrorOf(*this, why, Delivery::kNotSent), why);
   return true;
+}
+
+void CallOperation::CompleteWith(absl::Status error, const absl::Status& last) {
+  if (EndsHere(error, last) && ClaimFailure(0)) {
+    const CandidatePtr tried_last = core_->outbox().LastTarget(*this);
+    RecordEnd(tried_last != nullptr ? &tried_last->target : nullptr, error);
+  }
+  Complete({.answer = std::move(error)});
 }
 
 void CallOperation::Complete(RawResult&& result, asio::io_context* io) {

@@ -57,6 +57,8 @@ class CallOperation final : public MessageOperation, private QueuedMessage, priv
   // True for the first caller, which must Complete.
   bool Claim() { return !over_.exchange(true); }
   void Complete(RawResult&& result, asio::io_context* io = nullptr);
+  // The arguments are those of EndsHere.
+  void CompleteWith(absl::Status error, const absl::Status& last);
 
   Sent sent_;
   std::atomic<bool> over_{false}, failed_{false};

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/cord.h"
+#include "grid/actor/target.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {
@@ -34,6 +35,11 @@ bool IsDropped(const absl::Status& status) { return status.GetPayload(kDroppedUr
 absl::Status AsVanished(absl::Status rejection) {
   rejection.SetPayload(kVanishedUrl, absl::Cord());
   return rejection;
+}
+
+bool IsRefusal(const absl::Status& status) {
+  return DeliveryOf(status) == Delivery::kRejected && !absl::IsUnavailable(status) &&
+         !absl::IsCancelled(status) && !IsNoSuchTarget(status) && !IsOutOfOrder(status);
 }
 
 bool IsVanished(const absl::Status& status) { return status.GetPayload(kVanishedUrl).has_value(); }

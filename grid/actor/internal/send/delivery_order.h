@@ -38,6 +38,10 @@ bool IsDropped(const absl::Status& status);
 absl::Status AsVanished(absl::Status rejection);
 bool IsVanished(const absl::Status& status);
 
+// Whether a member has rejected the message itself, and has not just sent it on to another holder or
+// to its turn.
+bool IsRefusal(const absl::Status& status);
+
 }  // namespace grid::internal
 
 #endif  // GRID_GRID_ACTOR_INTERNAL_SEND_DELIVERY_ORDER_H_

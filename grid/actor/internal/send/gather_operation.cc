@@ -223,7 +223,12 @@ void GatherOperation::AddResult(size_t slot, absl::StatusOr<Buffer> answer) {
   at.over = true;
   --open_;
   if (answer.ok()) ++succeeded_;
-  if (!answer.ok()) answer = at.attempts.Error(answer.status(), target);
+  if (!answer.ok()) {
+    const absl::Status last = answer.status();
+    answer = at.attempts.Error(last, target);
+    if (EndsHere(answer.status(), last) && !std::exchange(at.failed, true))
+      RecordEnd(target, answer.status());
+  }
   results_.push_back({.answer = std::move(answer), .target = {at.candidate, target}});
 }
 
@@ -317,6 +322,8 @@ bool GatherOperation::Finish(absl::Status status, bool show_open) {
     // Where nobody was asked the status is that of all.
     if (slots_.empty() && show_open) status = NotSent(std::move(status));
     if (slots_.empty() || absl::IsCancelled(status)) status_ = status;
+    if (slots_.empty() && !status.ok() && core_->check().ok() && EndsHere(status, status))
+      RecordEnd(nullptr, status);
     for (size_t slot = 0; slot < slots_.size(); ++slot) {
       Slot& at = slots_[slot];
       if (at.over) continue;
@@ -327,7 +334,7 @@ bool GatherOperation::Finish(absl::Status status, bool show_open) {
       }
       if (at.open != nullptr) at.attempts.Failed(Delivery::kMaybeExecuted);
       if (at.open != nullptr && HasTimedOut() && !std::exchange(at.failed, true)) {
-        carrier_->CountTimeout(at.candidate->target, message_);
+        carrier_->OnTimeout(at.candidate->target, message_, begun_);
       }
       AddResult(slot, status);
     }

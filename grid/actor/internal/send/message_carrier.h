@@ -122,9 +122,13 @@ class MessageCarrier {
   // process, which every target trusts. Once the target is gone its box takes none.
   virtual std::shared_ptr<LetterBox> BoxHere(const Target& /*target*/) { return nullptr; }
 
-  // The delivered message has missed its deadline. Counts that, unless it went over a connection, whose
-  // other end counts it.
-  virtual void CountTimeout(const Target& /*target*/, const EncodedMessage& /*message*/) {}
+  // The delivered message has missed its deadline. Records that, unless it went over a connection,
+  // whose other end does.
+  virtual void OnTimeout(const Target& /*target*/, const EncodedMessage& /*message*/,
+                         TimePoint /*begun*/) {}
+  // The message to `actor` has failed for good, and no member has recorded its end.
+  virtual void OnUnhandled(std::string_view /*actor*/, const EncodedMessage& /*message*/,
+                           TimePoint /*begun*/, const absl::Status& /*why*/) {}
 
   // OK if this thread may wait for the outcome of a message.
   virtual absl::Status CheckMayBlock() const { return absl::OkStatus(); }

@@ -3,8 +3,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "grid/actor/internal/send/delivery_order.h"
 #include "grid/base/if_alive.h"
 #include "grid/base/timeouts.h"
+#include "handlers/delivery.h"
 #include "handlers/internal/status_text.h"
 #include "handlers/recycling_new.h"
 
@@ -52,7 +54,7 @@ void MessageOperation::Start(uint64_t ActorStats::*counter, asio::cancellation_s
   }
   if (const absl::Status valid = core_->Check(message_, one_); !valid.ok()) return Fail(valid);
   ++context.counters().Part(counter);
-  core_->Stamp(message_);
+  begun_ = core_->Stamp(message_);
   if (const absl::Status added = context.in_flight().Add(shared_from_this()); !added.ok()) {
     return Fail(added);
   }
@@ -63,6 +65,26 @@ void MessageOperation::Start(uint64_t ActorStats::*counter, asio::cancellation_s
 bool MessageOperation::HasTimedOut() const {
   return IsTimeout(message_.deadline - core_->policy().deadline, message_.deadline,
                    core_->context().clock().Now());
+}
+
+bool MessageOperation::EndsHere(const absl::Status& error, const absl::Status& last) const {
+  if (absl::IsCancelled(error)) return false;
+  // The sender alone knows of a lost connection.
+  if (!IsSafeToRetry(error)) return IsDisconnected(last);
+  const bool member_records = message_.client() != nullptr || message_.publication.has_value() ||
+                              absl::IsDeadlineExceeded(last);
+  return !(member_records && IsRemote(last) && IsRefusal(last));
+}
+
+void MessageOperation::RecordEnd(const Target* target, const absl::Status& error) const {
+  const std::shared_ptr<MessageCarrier> carrier = core_->context().carrier();
+  if (carrier == nullptr) return;
+  if (target != nullptr) return carrier->OnUnhandled(target->name.text(), message_, begun_, error);
+  const Selector& selector = core_->selector();
+  const std::string actor = !selector.names().empty()      ? selector.names().begin()->text()
+                            : selector.under().has_value() ? selector.under()->text() + "/*"
+                                                           : "*";
+  carrier->OnUnhandled(actor, message_, begun_, error);
 }
 
 bool MessageOperation::FollowParent() {

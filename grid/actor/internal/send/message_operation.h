@@ -46,6 +46,11 @@ class MessageOperation : public std::enable_shared_from_this<MessageOperation> {
 
   // Whether an end at this time counts as a timeout.
   bool HasTimedOut() const;
+  // Whether the message ends here with `error`, and not at the actor's member (message_ends.h).
+  // `last`: the failure of its last attempt.
+  bool EndsHere(const absl::Status& error, const absl::Status& last) const;
+  // Records such an end. `target` may be null.
+  void RecordEnd(const Target* target, const absl::Status& error) const;
   // Adds to the error of an expired deadline why the message had to wait.
   static absl::Status WithObstacle(const absl::Status& why, const absl::Status& obstacle);
   // Gets the outcome for the target `index`, and passes it to OnOutcome.
@@ -55,6 +60,7 @@ class MessageOperation : public std::enable_shared_from_this<MessageOperation> {
   EncodedMessage message_;
   const bool one_;
   std::shared_ptr<MessageCarrier> carrier_;  // once it has begun
+  TimePoint begun_ = {};
   Cancellation cancellation_;                // of what was delivered
 
  private:

@@ -127,6 +127,11 @@ absl::Status Outbox::ErrorOf(QueuedMessage& message, const absl::Status& last, D
   return message.attempts.Error(last, target != nullptr ? &target->target : nullptr);
 }
 
+CandidatePtr Outbox::LastTarget(const QueuedMessage& message) {
+  std::lock_guard lock(mutex_);
+  return message.tried.empty() ? nullptr : message.tried.back();
+}
+
 // --- A message to several targets ---
 
 Outbox::Ticket Outbox::WhenListed(const CallPolicy& policy, bool look_up, std::string address,

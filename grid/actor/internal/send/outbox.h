@@ -78,6 +78,8 @@ class Outbox final : public Location {
   Withdrawal Withdraw(QueuedMessage& message);
   // The error for the caller. Its delivery class is the worst of `delivery` and all attempts.
   absl::Status ErrorOf(QueuedMessage& message, const absl::Status& last, Delivery delivery);
+  // The target of its last failed attempt; null if it has had none.
+  CandidatePtr LastTarget(const QueuedMessage& message);
 
   // --- A message to several targets. `resume` is never called inside these. ---
 

@@ -86,14 +86,16 @@ absl::Status RecipientsCore::CheckTargets(size_t count) const {
       selector().ToString(), " matches ", count, " targets, but the limit max_targets is ", most)));
 }
 
-void RecipientsCore::Stamp(EncodedMessage& message) const {
+TimePoint RecipientsCore::Stamp(EncodedMessage& message) const {
+  const TimePoint now = context_->clock().Now();
   message.acknowledge = policy_.acknowledge;
-  message.deadline = context_->clock().Now() + policy_.deadline;
+  message.deadline = now + policy_.deadline;
   if (message.meta != nullptr)
     message.deadline = std::min(message.deadline, message.meta->deadline);
   message.from = from_.has_value() ? &*from_ : nullptr;
   message.deduplicate = policy_.deduplicate;
   if (message.deduplicate.count() > 0) message.call = context_->NextNumber();
+  return now;
 }
 
 bool RecipientsCore::SendAtOnce(EncodedMessage& message, CandidatePtr& picked) {

@@ -76,8 +76,8 @@ class RecipientsCore final {
   absl::Status Check(const EncodedMessage& message, bool one) const;
   // The same for a message to `count` targets, by ActorLimits::max_targets. Counts a refusal.
   absl::Status CheckTargets(size_t count) const;
-  // Sets what the policy says, and the sender.
-  void Stamp(EncodedMessage& message) const;
+  // Sets what the policy says, and the sender. Returns the time at which it has done that.
+  TimePoint Stamp(EncodedMessage& message) const;
   // Sends to one target at once, without an operation. This takes an acknowledgement level below
   // kProcessed, no deduplication, and a target in this process that has room. False: an operation
   // must send the message, to `picked` first if that was set.

@@ -26,7 +26,8 @@ absl::StatusOr<StartArguments> FromMessage(StartMessage message) {
   }
   StartArguments arguments{.name = *std::move(name),
                            .parameters = std::move(message.parameters),
-                           .isolated = message.isolated};
+                           .isolated = message.isolated,
+                           .supervised = message.supervised};
   for (const auto& [key, text] : message.resources) {
     absl::StatusOr<Selector> selector = Selector::Parse(text);
     if (!selector.ok()) return selector.status();

@@ -121,9 +121,25 @@ std::shared_ptr<LetterBox> Router::BoxHere(const Target& target) {
   return residents_->Find(target.name.text(), target.epoch);
 }
 
-void Router::CountTimeout(const Target& target, const EncodedMessage& message) {
+EndedMessage Router::Ended(std::string_view actor, const EncodedMessage& message,
+                           TimePoint begun) const {
+  return {.actor = actor,
+          .type = message.type,
+          .sender = message.client() != nullptr ? *message.client()->caller : letters_->process(),
+          .meta = MetaOf(message),
+          .begun = begun,
+          .bytes = message.bytes().size(),
+          .published = message.publication.has_value()};
+}
+
+void Router::OnTimeout(const Target& target, const EncodedMessage& message, TimePoint begun) {
   if (target.member != letters_->self() || message.client() != nullptr) return;
-  runtime_->letters.CountTimeout(target.name.text(), message.type);
+  runtime_->ends.OnTimeout(Ended(target.name.text(), message, begun));
+}
+
+void Router::OnUnhandled(std::string_view actor, const EncodedMessage& message, TimePoint begun,
+                         const absl::Status& why) {
+  runtime_->ends.OnUnhandled(Ended(actor, message, begun), why);
 }
 
 void Router::DeliverHere(const Target& target, const EncodedMessage& message,

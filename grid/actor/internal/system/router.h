@@ -38,7 +38,9 @@ class Router final : public MessageCarrier {
   ClientInterception InterceptionFor(const std::string& member) override;
   TimePoint LastBulkInputFrom(const std::string& member) const override;
   std::shared_ptr<LetterBox> BoxHere(const Target& target) override;
-  void CountTimeout(const Target& target, const EncodedMessage& message) override;
+  void OnTimeout(const Target& target, const EncodedMessage& message, TimePoint begun) override;
+  void OnUnhandled(std::string_view actor, const EncodedMessage& message, TimePoint begun,
+                   const absl::Status& why) override;
   absl::Status CheckMayBlock() const override;
   void WhenConnected(const std::string& member,
                      absl::AnyInvocable<void(absl::Status)> done) override;
@@ -55,6 +57,7 @@ class Router final : public MessageCarrier {
                                  Attempt& attempt);
   void DeliverHere(const Target& target, const EncodedMessage& message,
                    std::unique_ptr<OutcomeSink> sink);
+  EndedMessage Ended(std::string_view actor, const EncodedMessage& message, TimePoint begun) const;
   // As To; and the Destination keeps the peer.
   absl::StatusOr<std::shared_ptr<Peer>> FindPeer(Destination& to) const;
   // Errors: not sent.

@@ -133,7 +133,7 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
     return runtime_->threads.get_executor().running_in_this_thread();
   }
   void StopActor(const Name& name, uint64_t epoch, StopMode mode,
-                 Completion<absl::Status> completion) override;
+                 Completion<StopOutcome> completion) override;
 
   void RetireActor(const Name& name, uint64_t epoch, Completion<absl::Status> completion) override;
   void ReplaceActor(const Name& name, uint64_t epoch,

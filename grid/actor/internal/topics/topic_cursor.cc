@@ -7,6 +7,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/actor/internal/send/delivery_order.h"
 #include "grid/actor/internal/topics/topic_session.h"
 #include "handlers/delivery.h"
 #include "handlers/recycling_allocator.h"
@@ -152,6 +153,16 @@ void TopicServer::Cursor::Pop(const absl::Status& outcome) {
 
 void TopicServer::Cursor::Fail(const absl::Status& why) {
   if (!runs_.empty()) {
+    // The mailbox has recorded a timeout.
+    if (IsRefusal(why) && !absl::IsDeadlineExceeded(why)) {
+      const TopicMessage& message = runs_.front().batch->messages[runs_.front().next];
+      server_.runtime_->ends.OnUnhandled({.actor = target_.name,
+                                          .type = AsText(message.content.first(message.type_bytes)),
+                                          .sender = session_->sender().process,
+                                          .bytes = message.content.size() - message.type_bytes,
+                                          .published = true},
+                                         why);
+    }
     Pop(why);
     --done_;
   }

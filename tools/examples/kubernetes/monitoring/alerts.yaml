@@ -121,3 +121,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows of lost actors that do not start again."
           description: Look for failed starts in the logs of the kind's hosts.
+      - alert: GridActorStartsFailing
+        expr: 'grid_actor_kinds_failing{job="grid"} > 0'
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Actors keep failing to start on {{ $labels.instance }}."
+          description: gridctl status names the kind and the last error.
