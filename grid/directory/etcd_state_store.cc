@@ -76,14 +76,15 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
   void Begin(Job& job) {
     if (const std::string cluster = owns_prefix_ ? "" : Cluster(); !cluster.empty()) {
       if (EndsIfLate(job)) return;
-      return CheckPrefixOwner(*gateway_, cluster, IfUnowned::kTake, kRequestTimeout,
-                              [this, &job](const absl::Status& owned) {
-                                failing_ = !owned.ok();
-                                if (!owned.ok()) return OnError(job, owned);
-                                owns_prefix_ = true;
-                                job.retry->Clear();
-                                Begin(job);
-                              });
+      const TimePoint deadline = gateway_->Now() + kRequestTimeout;
+      return gateway_->Run(CheckPrefixOwner(*gateway_, cluster, IfUnowned::kTake, deadline),
+                           [this, &job](const absl::Status& owned) {
+                             failing_ = !owned.ok();
+                             if (!owned.ok()) return OnError(job, owned);
+                             owns_prefix_ = true;
+                             job.retry->Clear();
+                             Begin(job);
+                           });
     }
     job.began = true;
     // A large state is not worth the risk of sending it twice.
@@ -197,7 +198,8 @@ class EtcdChanges final : public std::enable_shared_from_this<EtcdChanges> {
       revision_ = revision < known ? revision : std::max(revision_, revision);
       next(*answer);
     };
-    gateway_->Ask(writes ? "/v3/kv/txn" : "/v3/kv/range", std::move(body), kRequestTimeout,
+    gateway_->Run(gateway_->Ask(writes ? "/v3/kv/txn" : "/v3/kv/range", std::move(body),
+                                gateway_->Now() + kRequestTimeout),
                   std::move(done));
   }
 

@@ -10,8 +10,8 @@
 #include "grid/http/gateway.h"
 #include "grid/http/http_error.h"
 #include "grid/json/json_parser.h"
+#include "grid/loop/spawn.h"
 #include "grid/runtime/manager/manager_core.h"
-#include "grid/transport/spawn.h"
 #include "handlers/delivery.h"
 
 namespace grid::internal {

@@ -13,13 +13,13 @@
 #include "grid/http/gateway.h"
 #include "grid/http/http_error.h"
 #include "grid/http/relayed_client.h"
+#include "grid/loop/spawn.h"
 #include "grid/manager.h"
 #include "grid/node.h"
 #include "grid/runtime/manager/handshake.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/transport/origin.h"
 #include "grid/transport/plain_request.h"
-#include "grid/transport/spawn.h"
 #include "grid/transport/upgrade.h"
 
 namespace grid::internal {

@@ -9,8 +9,8 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/text.h"
 #include "grid/http/http_error.h"
+#include "grid/loop/spawn.h"
 #include "grid/transport/http_io.h"
-#include "grid/transport/spawn.h"
 
 namespace grid::internal {
 namespace {

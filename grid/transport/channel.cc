@@ -14,8 +14,8 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "grid/loop/spawn.h"
 #include "grid/transport/peer_certificate.h"
-#include "grid/transport/spawn.h"
 #include "grid/transport/unix_socket.h"
 
 namespace grid::internal {

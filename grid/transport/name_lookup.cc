@@ -19,7 +19,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "grid/loop/io_strand.h"
-#include "grid/transport/spawn.h"
+#include "grid/loop/spawn.h"
 #include "handlers/internal/resources.h"
 
 namespace grid::internal {

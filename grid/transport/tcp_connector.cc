@@ -17,8 +17,8 @@
 #include "grid/base/text.h"
 #include "grid/loop/io_strand.h"
 #include "grid/loop/loop_timer.h"
+#include "grid/loop/spawn.h"
 #include "grid/transport/socket_options.h"
-#include "grid/transport/spawn.h"
 #include "grid/transport/unix_socket.h"
 
 namespace grid::internal {

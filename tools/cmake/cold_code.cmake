@@ -14,6 +14,7 @@ set(grid_cold_code
     grid/runtime/manager/acceptor
     grid/runtime/manager/build_flags
     grid/runtime/manager/check_options
+    grid/runtime/manager/setting
     grid/runtime/access/credentials
     grid/runtime/manager/dialer
     grid/runtime/manager/handshake
@@ -40,7 +41,7 @@ set(grid_cold_code
     grid/transport/listener
     grid/transport/name_lookup
     grid/transport/server_handshake
-    grid/transport/spawn
+    grid/loop/spawn
     grid/transport/tcp_connector
     grid/transport/tls_client
     grid/transport/unix_socket

@@ -254,7 +254,7 @@ boost::json::object AskEtcdServer(const live::EtcdProcess& etcd, const char* tar
       io, RealClock(), NullLog());
   absl::StatusOr<boost::json::object> result;
   PostTo(io, [&] {
-    gateway->Ask(target, body, std::chrono::seconds(30),
+    gateway->Run(gateway->Ask(target, body, gateway->Now() + std::chrono::seconds(30)),
                  [&](auto answer) { result = std::move(answer); });
   });
   io.run();

@@ -196,10 +196,11 @@ class EtcdCaller {
 
   absl::Status Ask(const char* target, boost::json::object body, Duration limit = seconds(20)) {
     std::optional<absl::Status> answered;
-    gateway_->Ask(target, std::move(body), limit, [&](const auto& answer) {
-      answered = answer.status();
-      response = answer.value_or(boost::json::object());
-    });
+    gateway_->Run(gateway_->Ask(target, std::move(body), gateway_->Now() + limit),
+                  [&](const auto& answer) {
+                    answered = answer.status();
+                    response = answer.value_or(boost::json::object());
+                  });
     RunIo(
         io_, [&] { return answered.has_value(); }, limit + seconds(30));
     return answered.value_or(absl::InternalError("never completed"));

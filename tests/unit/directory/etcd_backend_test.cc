@@ -35,14 +35,14 @@ class EtcdBackendTest : public ::testing::Test {
   }
 
   void Answer(Said said) {
-    ASSERT_EQ(http_->waiting.size(), 1u);
+    ASSERT_EQ(Http().waiting.size(), 1u);
     AnswerFirst(std::move(said));
   }
 
   // The oldest of several.
   void AnswerFirst(Said said) {
-    auto answer = std::move(http_->waiting.at(0));
-    http_->waiting.pop_front();
+    auto answer = std::move(Http().waiting.at(0));
+    Http().waiting.pop_front();
     answer(std::move(said));
   }
   void Resolve(size_t times) {
@@ -58,8 +58,8 @@ class EtcdBackendTest : public ::testing::Test {
                     [](const auto& grant) { EXPECT_TRUE(grant.ok()); });
     for (const char* body : {R"({"ID":"7"})", "{}", R"({"ID":"17"})",
                              R"({"succeeded":true,"header":{"revision":"3"}})"}) {
-      auto answer = std::move(http_->waiting.back());
-      http_->waiting.pop_back();
+      auto answer = std::move(Http().waiting.back());
+      Http().waiting.pop_back();
       answer({200, body});
     }
   }
@@ -75,7 +75,7 @@ class EtcdBackendTest : public ::testing::Test {
     DeregisterCall call{.member = "http://a:1", .incarnation = 1, .name = *Name::Parse("r/k/a")};
     call.request = request;
     backend_->Deregister(std::move(call), seconds(5), [](const auto&) {});
-    return http_->asked.back().target == "/v3/kv/txn";
+    return Http().asked.back().target == "/v3/kv/txn";
   }
 
   // The result goes to `status_`.
@@ -90,7 +90,7 @@ class EtcdBackendTest : public ::testing::Test {
     Answer({200, R"({"ID":"8"})"});
     Answer(
         {200, InTransaction(RangeWithLease("p/!member/http://a:1", R"({"lease":"5","ttl":6})"))});
-    EXPECT_EQ(http_->asked.back().body, R"({"ID":"5"})");
+    EXPECT_EQ(Http().asked.back().body, R"({"ID":"5"})");
   }
   // Returns why a watch ends that has a snapshot of revision 9, and then receives `line`.
   std::string EndOfWatchAfter(const std::string& line) {
@@ -124,7 +124,7 @@ class EtcdBackendTest : public ::testing::Test {
   // Responds to the renewals of the session's lease, and then of that of its away keys.
   void RenewBothLeases() {
     for (const char* lease : {R"({"ID":"7"})", R"({"ID":"17"})"}) {
-      EXPECT_EQ(http_->asked.back().body, lease);
+      EXPECT_EQ(Http().asked.back().body, lease);
       Answer({200, R"({"result":{"TTL":"6"}})"});
     }
   }
@@ -149,6 +149,12 @@ class EtcdBackendTest : public ::testing::Test {
   const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
   std::vector<absl::Status> resolved_;
   FakeHttp* http_ = nullptr;
+  // Lets the coroutines begin that the test has started from outside of the loop.
+  FakeHttp& Http() {
+    testing::Drain(io_);
+    return *http_;
+  }
+
   boost::asio::io_context io_;
   std::unique_ptr<EtcdBackend> backend_;
 };
@@ -185,7 +191,7 @@ TEST_F(EtcdBackendTest, AnUnansweredRegistration_IsOutdatedUntilThatHasWorked) {
     backend_->Deregister({.member = "http://a:1", .incarnation = 1, .name = name, .epoch = 7},
                          seconds(5), [&](absl::Status status) { removed = std::move(status); });
     // The member's key is written again.
-    EXPECT_THAT(http_->asked.back().body, HasSubstr("request_put")) << "attempt " << attempt;
+    EXPECT_THAT(Http().asked.back().body, HasSubstr("request_put")) << "attempt " << attempt;
     Answer(kAway);
     EXPECT_TRUE(absl::IsUnavailable(removed)) << removed;
   }
@@ -205,7 +211,7 @@ TEST_F(EtcdBackendTest, ARefusedWriteCountsUntilItsRetrySucceeds_AndADeniedKeyFo
   const auto renew_and_retry = [&](const Said& retry) {
     backend_->Renew({.member = "http://a:1", .incarnation = 1}, seconds(1), [](const auto&) {});
     RenewBothLeases();
-    if (http_->waiting.size() > 1) AnswerFirst(MemberKeyAt());
+    if (Http().waiting.size() > 1) AnswerFirst(MemberKeyAt());
     Answer(retry);
     testing::RunFor(io_, *clock_, seconds(40));
     return refused();
@@ -248,11 +254,11 @@ TEST_F(EtcdBackendTest, ALeaseThatANewerProcessHasRevoked_IsNotFoughtFor) {
 
 TEST_F(EtcdBackendTest, ManyRequests_TakeTurns_AndTheLeaseWaitsForNone) {
   Resolve(1000);
-  EXPECT_EQ(http_->waiting.size(), most_);
+  EXPECT_EQ(Http().waiting.size(), most_);
   backend_->Renew({.member = "http://a:1", .incarnation = 1}, seconds(1), [](const auto&) {});
-  EXPECT_EQ(http_->asked.back().target, "/v3/lease/grant");
-  while (!http_->waiting.empty()) {
-    ASSERT_LE(http_->waiting.size(), most_ + 1);
+  EXPECT_EQ(Http().asked.back().target, "/v3/lease/grant");
+  while (!Http().waiting.empty()) {
+    ASSERT_LE(Http().waiting.size(), most_ + 1);
     AnswerFirst({200, "{}"});
   }
   EXPECT_EQ(resolved_, std::vector<absl::Status>(1000));
@@ -266,8 +272,8 @@ TEST_F(EtcdBackendTest, ARequestWhoseTurnComesLate_IsNotSent) {
   AnswerFirst({200, "{}"});
   ASSERT_EQ(resolved_.size(), 2u);
   EXPECT_THAT(resolved_[0].ToString(), HasSubstr("UNAVAILABLE: max_requests (16)"));
-  EXPECT_EQ(http_->asked.size(), most_ + 1);
-  EXPECT_EQ(http_->asked.back().limit, seconds(3)) << "what is left to the last one";
+  EXPECT_EQ(Http().asked.size(), most_ + 1);
+  EXPECT_EQ(Http().asked.back().limit, seconds(3)) << "what is left to the last one";
   DirectoryStats stats;
   backend_->AddStats(stats);
   EXPECT_EQ(stats.request_limit, 1u);
@@ -275,10 +281,10 @@ TEST_F(EtcdBackendTest, ARequestWhoseTurnComesLate_IsNotSent) {
 
 TEST_F(EtcdBackendTest, ASlowStepOfANewSession_MayTakeTheTimeOfAll) {
   backend_->Renew({.member = "http://a:1", .incarnation = 1}, seconds(4), [](const auto&) {});
-  EXPECT_EQ(http_->asked.back().limit, seconds(4));
+  EXPECT_EQ(Http().asked.back().limit, seconds(4));
   clock_->Advance(seconds(3));
   Answer({200, R"({"ID":"7"})"});
-  EXPECT_EQ(http_->asked.back().limit, seconds(1));
+  EXPECT_EQ(Http().asked.back().limit, seconds(1));
 }
 
 // Each time all other registrations that are under way fail.
@@ -301,12 +307,12 @@ TEST_F(EtcdBackendTest, ARegistrationThatHasWaitedBeyondItsSession_LeavesTheNext
   for (size_t i = 0; i < most_; ++i) AnswerFirst({200, "{}"});
   Answer({404, R"({"error":"etcdserver: requested lease not found","code":5})"});
   backend_->Renew({.member = "http://a:1", .incarnation = 2}, seconds(1), [](const auto&) {});
-  EXPECT_EQ(http_->asked.back().target, "/v3/lease/keepalive");
+  EXPECT_EQ(Http().asked.back().target, "/v3/lease/keepalive");
 }
 
 TEST_F(EtcdBackendTest, AFlushBlocksNamesForTheLongestLeaseOfAnySession) {
   OpenSession(1);
-  EXPECT_THAT(http_->asked.back().body,
+  EXPECT_THAT(Http().asked.back().body,
               HasSubstr(EtcdBase64(R"({"incarnation":1,"lease":"7","ttl":6})")));
   const std::string found =
       InTransaction(RangeWithLease("p/!member/http://a:1", R"({"lease":"5","ttl":60})"));
@@ -314,13 +320,13 @@ TEST_F(EtcdBackendTest, AFlushBlocksNamesForTheLongestLeaseOfAnySession) {
   backend_->Flush(seconds(5), [&](const auto& count) { removed = count.value(); });
   Answer({200, R"({"ID":"8"})"});
   Answer({200, found});
-  EXPECT_EQ(http_->asked.back().body, R"({"TTL":"60"})");
+  EXPECT_EQ(Http().asked.back().body, R"({"TTL":"60"})");
   Answer({200, R"({"ID":"9"})"});
-  EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64(R"({"ttl":60})")));
+  EXPECT_THAT(Http().asked.back().body, HasSubstr(EtcdBase64(R"({"ttl":60})")));
   Answer({200, found});
-  EXPECT_EQ(http_->asked.back().target, "/v3/lease/revoke");
+  EXPECT_EQ(Http().asked.back().target, "/v3/lease/revoke");
   Answer({200, "{}"});
-  EXPECT_EQ(http_->asked.back().body, R"({"ID":"9"})");
+  EXPECT_EQ(Http().asked.back().body, R"({"ID":"9"})");
   Answer({200, R"({"result":{"TTL":"60"}})"});
   Answer({200, RangeWithLease("p/r/k/a!", R"({"member":"http://a:1"})")});
   Answer({200, R"({"result":{"TTL":"60"}})"});
@@ -332,20 +338,20 @@ TEST_F(EtcdBackendTest, ARefusedSessionRevokesItsOwnLease) {
   Answer({200, R"({"ID":"7"})"});
   Answer({200, RangeWith(R"({"incarnation":2,"lease":"5"})")});
   EXPECT_TRUE(absl::IsFailedPrecondition(status_)) << status_;
-  EXPECT_EQ(http_->asked.back().target, "/v3/lease/revoke");
-  EXPECT_EQ(http_->asked.back().body, R"({"ID":"7"})");
+  EXPECT_EQ(Http().asked.back().target, "/v3/lease/revoke");
+  EXPECT_EQ(Http().asked.back().body, R"({"ID":"7"})");
   Answer({200, "{}"});
-  EXPECT_TRUE(http_->waiting.empty());
+  EXPECT_TRUE(Http().waiting.empty());
 }
 
 TEST_F(EtcdBackendTest, NoSessionOpensIfTheOldLeaseCannotBeRevoked) {
   Renew(2);
   Answer({200, R"({"ID":"7"})"});
   Answer({200, RangeWith(R"({"incarnation":1,"lease":"5"})")});
-  EXPECT_EQ(http_->asked.back().body, R"({"ID":"5"})");
+  EXPECT_EQ(Http().asked.back().body, R"({"ID":"5"})");
   Answer(kAway);
   EXPECT_TRUE(absl::IsUnavailable(status_)) << status_;
-  EXPECT_TRUE(http_->waiting.empty());
+  EXPECT_TRUE(Http().waiting.empty());
 }
 
 TEST_F(EtcdBackendTest, ASessionContinuesIfItsSuccessorHasGone) {
@@ -355,9 +361,9 @@ TEST_F(EtcdBackendTest, ASessionContinuesIfItsSuccessorHasGone) {
   RenewBothLeases();
   Answer({200, RangeWith(R"({"incarnation":2})")});
   Renew(1);
-  EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64("p/!successor/http://a:1")));
+  EXPECT_THAT(Http().asked.back().body, HasSubstr(EtcdBase64("p/!successor/http://a:1")));
   Answer({200, "{}"});
-  EXPECT_EQ(http_->asked.back().target, "/v3/lease/keepalive");
+  EXPECT_EQ(Http().asked.back().target, "/v3/lease/keepalive");
   Answer(renewed);
   EXPECT_TRUE(status_.ok()) << status_;
 }
@@ -371,10 +377,10 @@ TEST_F(EtcdBackendTest, ASessionEndsWithItsMemberKey_AndItsLeaseIsLeftToExpire) 
       RenewAndFind(found);
     }
     Renew(1);
-    EXPECT_EQ(http_->asked.back().target, "/v3/kv/range");
+    EXPECT_EQ(Http().asked.back().target, "/v3/kv/range");
     Answer(lost);
     EXPECT_EQ(status_, absl::AbortedError("this member's key in etcd was deleted or restored"));
-    EXPECT_TRUE(http_->waiting.empty());
+    EXPECT_TRUE(Http().waiting.empty());
   }
 }
 
@@ -384,8 +390,8 @@ TEST_F(EtcdBackendTest, TheReadOfTheMemberKeyHasAWholeAttemptAfterASlowRenewal) 
   Renew(1);
   clock_->Advance(std::chrono::milliseconds(600));
   RenewBothLeases();
-  EXPECT_EQ(http_->asked.back().target, "/v3/kv/range");
-  EXPECT_EQ(http_->asked.back().limit, seconds(1));
+  EXPECT_EQ(Http().asked.back().target, "/v3/kv/range");
+  EXPECT_EQ(Http().asked.back().limit, seconds(1));
 }
 
 // A new lease for the same incarnation would keep tokens valid whose keys expire with the old lease.
@@ -414,19 +420,19 @@ TEST_F(EtcdBackendTest, ARetriedRegistrationAdoptsTheKeyOfItsFirstAttempt) {
   EXPECT_EQ(entry->epoch, 5u);
   backend_->Update({.member = "http://a:1", .incarnation = 1, .name = name, .epoch = 5}, seconds(5),
                    [](const auto&) {});
-  EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64("p/r/k/a!")));
+  EXPECT_THAT(Http().asked.back().body, HasSubstr(EtcdBase64("p/r/k/a!")));
 }
 
 TEST_F(EtcdBackendTest, DeregisteringWithoutAnEpochDeletesOnlyTheKeyOfThatRequest) {
   OpenSession(1);
   GiveUp(2);
   Answer({200, RangeWithRegistration()});
-  EXPECT_TRUE(http_->waiting.empty());
+  EXPECT_TRUE(Http().waiting.empty());
   GiveUp(1);
   Answer({200, RangeWithRegistration()});
   const std::string deletion = R"("request_delete_range":{"key":")" + EtcdBase64("p/r/k/a!");
-  EXPECT_THAT(http_->asked.back().body, HasSubstr(deletion));
-  EXPECT_THAT(http_->asked.back().body, HasSubstr(R"("create_revision":"5")"));
+  EXPECT_THAT(Http().asked.back().body, HasSubstr(deletion));
+  EXPECT_THAT(Http().asked.back().body, HasSubstr(R"("create_revision":"5")"));
 }
 
 TEST_F(EtcdBackendTest, FullEtcdKeepsTheAwayKeyOfAReleasedNameForAMinute) {
@@ -438,18 +444,18 @@ TEST_F(EtcdBackendTest, FullEtcdKeepsTheAwayKeyOfAReleasedNameForAMinute) {
   Answer({200, R"({"succeeded":true,"header":{"revision":"5"}})"});
   backend_->Deregister({"http://a:1", 1, *Name::Parse("r/k/a"), 5, 1, Return::kExpected},
                        seconds(5), [this](const absl::Status& status) { status_ = status; });
-  EXPECT_EQ(http_->asked.back().body, R"({"TTL":"63"})");
+  EXPECT_EQ(Http().asked.back().body, R"({"TTL":"63"})");
   Answer({429, R"({"error":"etcdserver: mvcc: database space exceeded","code":8})"});
-  EXPECT_THAT(http_->asked.back().body, ::testing::Not(HasSubstr("request_put")));
-  EXPECT_THAT(http_->asked.back().body, ::testing::Not(HasSubstr(away_key)));
+  EXPECT_THAT(Http().asked.back().body, ::testing::Not(HasSubstr("request_put")));
+  EXPECT_THAT(Http().asked.back().body, ::testing::Not(HasSubstr(away_key)));
   Answer({200, R"({"succeeded":true})"});
   EXPECT_EQ(status_, absl::OkStatus());
   const auto deletes_it_after = [&](int wait) {
     clock_->Advance(seconds(wait));
     Renew(1);
     RenewBothLeases();
-    const bool deletes = http_->asked.back().body.contains(away_key);
-    while (!http_->waiting.empty()) AnswerFirst(MemberKeyAt());
+    const bool deletes = Http().asked.back().body.contains(away_key);
+    while (!Http().waiting.empty()) AnswerFirst(MemberKeyAt());
     return deletes;
   };
   EXPECT_FALSE(deletes_it_after(59));
@@ -481,7 +487,7 @@ TEST_F(EtcdBackendTest, AFlushFailsIfASessionCannotBeRevoked) {
   FlushUntilRevocation();
   Answer(kAway);
   EXPECT_TRUE(absl::IsUnavailable(status_)) << status_;
-  EXPECT_TRUE(http_->waiting.empty());
+  EXPECT_TRUE(Http().waiting.empty());
 }
 
 TEST_F(EtcdBackendTest, TheNextAttemptOfAFlushKeepsTheCount_AndSkipsForeignStates) {
@@ -501,7 +507,7 @@ TEST_F(EtcdBackendTest, TheNextAttemptOfAFlushKeepsTheCount_AndSkipsForeignState
   Answer({200, R"({"ID":"9"})"});
   Answer({200, InTransaction(R"({"kvs":[{"lease":"8"}]})")});
   Answer(held);
-  EXPECT_THAT(http_->asked.back().body, HasSubstr(EtcdBase64("p/s/\"")));
+  EXPECT_THAT(Http().asked.back().body, HasSubstr(EtcdBase64("p/s/\"")));
   Answer(page("p/t/k/b!", false));
   Answer(held);
   EXPECT_EQ(removed, 2u);

@@ -32,35 +32,47 @@ class EtcdGatewayTest : public ::testing::Test {
         std::move(http));
   }
 
+  void Request(std::string target, json::object body, Duration limit,
+               absl::AnyInvocable<void(EtcdAnswer)> done) {
+    gateway_->Run(gateway_->Ask(std::move(target), std::move(body), clock_->Now() + limit),
+                  std::move(done));
+    testing::Drain(io_);
+  }
   // Asks, and lets etcd say these one after the other. The last answer.
   absl::Status Ask(const std::vector<Said>& answers) {
     absl::Status last = absl::UnknownError("no answer");
-    gateway_->Ask("/v3/kv/range", {}, seconds(5),
-                  [&last](const absl::StatusOr<json::object>& answer) { last = answer.status(); });
+    Request("/v3/kv/range", {}, seconds(5),
+            [&last](const absl::StatusOr<json::object>& answer) { last = answer.status(); });
     for (const Said& said : answers) {
-      if (http_->waiting.empty()) return absl::InternalError("nothing was asked");
-      auto answer = std::move(http_->waiting.front());
-      http_->waiting.pop_front();
+      if (Http().waiting.empty()) return absl::InternalError("nothing was asked");
+      auto answer = std::move(Http().waiting.front());
+      Http().waiting.pop_front();
       answer(said);
     }
-    EXPECT_TRUE(http_->waiting.empty());
+    EXPECT_TRUE(Http().waiting.empty());
     return last;
   }
-  std::vector<std::string> Targets() const {
+  std::vector<std::string> Targets() {
     std::vector<std::string> targets;
-    for (const HttpPost& post : http_->asked) targets.push_back(post.target);
+    for (const HttpPost& post : Http().asked) targets.push_back(post.target);
     return targets;
   }
 
   void Begin(Duration limit) {
-    gateway_->Ask("/v3/kv/range", {}, limit,
-                  [this](const auto& answer) { results_.push_back(answer.status().code()); });
+    Request("/v3/kv/range", {}, limit,
+            [this](const auto& answer) { results_.push_back(answer.status().code()); });
   }
   // Responds to one request, by its position in `asked`. Not to be mixed with Ask.
   void RespondTo(size_t request, const Said& said) {
-    std::exchange(http_->waiting.at(request), nullptr)(said);
+    std::exchange(Http().waiting.at(request), nullptr)(said);
   }
   void Wait(Duration time) { testing::RunFor(io_, *clock_, time); }
+
+  // Lets the coroutines begin that the test has started from outside of the loop.
+  FakeHttp& Http() {
+    testing::Drain(io_);
+    return *http_;
+  }
 
   boost::asio::io_context io_;
   const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
@@ -81,7 +93,7 @@ TEST_F(EtcdGatewayTest, ATokenThatIsOver_IsReplaced_HoweverThatIsSaid) {
         Said{200, R"({"error":{"grpc_code":16,"message":"etcdserver: invalid auth token"}})"},
         Said{200, R"({"error":{"code":16,"message":"etcdserver: invalid auth token"}})"}}) {
     EXPECT_TRUE(Ask({kToken, kDone}).ok());
-    http_->asked.clear();
+    Http().asked.clear();
     EXPECT_TRUE(Ask({over, kToken, kDone}).ok()) << over.body;
     EXPECT_THAT(Targets(), ElementsAre(kRange, kLogin, kRange));
     gateway_.reset();
@@ -97,13 +109,13 @@ TEST_F(EtcdGatewayTest, RequestsShareALogin_AlsoIfOneIsRejectedAfterIt) {
   const Said over{401, R"({"error":"etcdserver: invalid auth token","code":16})"};
   EXPECT_TRUE(Ask({kToken, kDone}).ok());
   for (int i = 0; i < 2; ++i) {
-    gateway_->Ask(kRange, {}, seconds(5), [](const auto& answer) { EXPECT_TRUE(answer.ok()); });
+    Request(kRange, {}, seconds(5), [](const auto& answer) { EXPECT_TRUE(answer.ok()); });
   }
-  auto late = std::move(http_->waiting.front());
-  http_->waiting.pop_front();
+  auto late = std::move(Http().waiting.front());
+  Http().waiting.pop_front();
   EXPECT_TRUE(Ask({over, over, {200, R"({"token":"new"})"}, kDone, kDone}).ok());
   late(over);
-  EXPECT_EQ(http_->asked.back().authorization, "new");
+  EXPECT_EQ(Http().asked.back().authorization, "new");
   EXPECT_TRUE(Ask({kDone, kDone}).ok());
   EXPECT_TRUE(absl::IsUnavailable(Ask({over, kToken, over}))) << "a retry may help";
 }
@@ -116,12 +128,12 @@ TEST_F(EtcdGatewayTest, ASlowLoginOutlastsItsRequests_AndServesLaterOnes) {
   }
   EXPECT_EQ(results_, std::vector(4, absl::StatusCode::kDeadlineExceeded));
   ASSERT_THAT(Targets(), ElementsAre(kLogin, kLogin));
-  EXPECT_EQ(http_->asked[0].limit, seconds(30));
-  EXPECT_EQ(http_->asked[0].connect_limit, seconds(2));
+  EXPECT_EQ(Http().asked[0].limit, seconds(30));
+  EXPECT_EQ(Http().asked[0].connect_limit, seconds(2));
   RespondTo(0, kToken);
   Begin(seconds(2));
   EXPECT_THAT(Targets(), ElementsAre(kLogin, kLogin, kRange));
-  EXPECT_EQ(http_->asked.back().authorization, "t");
+  EXPECT_EQ(Http().asked.back().authorization, "t");
 }
 
 TEST_F(EtcdGatewayTest, RequestsThatAwaitALoginKeepTheirDeadlines_AndTakeAnyEndpointsToken) {
@@ -132,8 +144,8 @@ TEST_F(EtcdGatewayTest, RequestsThatAwaitALoginKeepTheirDeadlines_AndTakeAnyEndp
   Begin(seconds(9));
   RespondTo(1, kToken);
   ASSERT_THAT(Targets(), ElementsAre(kLogin, kLogin, kRange, kRange));
-  EXPECT_EQ(http_->asked[2].limit, seconds(4));
-  EXPECT_EQ(http_->asked[3].limit, seconds(9));
+  EXPECT_EQ(Http().asked[2].limit, seconds(4));
+  EXPECT_EQ(Http().asked[3].limit, seconds(9));
 }
 
 TEST_F(EtcdGatewayTest, AFailedLoginFailsOnlyItsOwnRequests_AndATimeoutLengthensTheNext) {
@@ -146,7 +158,7 @@ TEST_F(EtcdGatewayTest, AFailedLoginFailsOnlyItsOwnRequests_AndATimeoutLengthens
   EXPECT_THAT(results_, ElementsAre(absl::StatusCode::kUnavailable));
   RespondTo(0, away);
   Begin(seconds(2));
-  EXPECT_GT(http_->asked.at(2).limit, seconds(30));
+  EXPECT_GT(Http().asked.at(2).limit, seconds(30));
 }
 
 TEST_F(EtcdGatewayTest, ALostLoginAtTheOnlyEndpointEndsWithinTheLease_AndTheNextMayBeSlow) {
@@ -156,24 +168,24 @@ TEST_F(EtcdGatewayTest, ALostLoginAtTheOnlyEndpointEndsWithinTheLease_AndTheNext
       io_, clock_, EtcdOptions{.endpoints = {"http://a:1"}, .user = "root", .password = "p"},
       std::move(http));
   Begin(seconds(2));
-  EXPECT_EQ(http_->asked.at(0).limit, seconds(5));
+  EXPECT_EQ(Http().asked.at(0).limit, seconds(5));
   Wait(seconds(5));
   RespondTo(0, {504, "timeout"});
   Begin(seconds(2));
   ASSERT_THAT(Targets(), ElementsAre(kLogin, kLogin));
-  EXPECT_EQ(http_->asked[1].limit, seconds(30));
-  EXPECT_TRUE(http_->asked[0].may_reuse);
-  EXPECT_FALSE(http_->asked[1].may_reuse) << "an idle connection may be as dead as the first";
+  EXPECT_EQ(Http().asked[1].limit, seconds(30));
+  EXPECT_TRUE(Http().asked[0].may_reuse);
+  EXPECT_FALSE(Http().asked[1].may_reuse) << "an idle connection may be as dead as the first";
 }
 
 TEST_F(EtcdGatewayTest, ATokenThatEtcdIgnoresIsReplaced) {
   EXPECT_TRUE(Ask({kToken, kDone}).ok());
   EXPECT_TRUE(absl::IsDeadlineExceeded(Ask({kTimedOut, kDone, kTimedOut})));
-  EXPECT_EQ(http_->asked.at(3).authorization, "");
-  EXPECT_FALSE(http_->asked[3].may_reuse) << "a renewal may need the idle connection";
-  EXPECT_EQ(http_->asked.at(4).authorization, "t");
+  EXPECT_EQ(Http().asked.at(3).authorization, "");
+  EXPECT_FALSE(Http().asked[3].may_reuse) << "a renewal may need the idle connection";
+  EXPECT_EQ(Http().asked.at(4).authorization, "t");
   EXPECT_TRUE(Ask({{200, R"({"token":"new"})"}, kDone}).ok());
-  EXPECT_EQ(http_->asked.back().authorization, "new");
+  EXPECT_EQ(Http().asked.back().authorization, "new");
 }
 
 TEST_F(EtcdGatewayTest, AHungOrRecoveredEtcdGetsFewChecksAndNoLogin) {
@@ -194,19 +206,19 @@ TEST_F(EtcdGatewayTest, TheCheckOfATokenStaysAtOneEndpoint_AndAllowsForItsSlowne
   Wait(seconds(1));
   gateway_->LeaveEndpoint(gateway_->endpoint());
   RespondTo(2, kDone);
-  EXPECT_EQ(http_->asked.at(3).origin, http_->asked[2].origin);
-  EXPECT_EQ(http_->asked[3].limit, seconds(6));
+  EXPECT_EQ(Http().asked.at(3).origin, Http().asked[2].origin);
+  EXPECT_EQ(Http().asked[3].limit, seconds(6));
 }
 
 TEST_F(EtcdGatewayTest, WithoutUsersItGoesOnWithoutAToken) {
   const Said off{400, R"({"error":"etcdserver: authentication is not enabled","code":9})"};
   EXPECT_TRUE(Ask({off, kDone}).ok());
   EXPECT_TRUE(Ask({kDone}).ok()) << "and does not ask for one each time";
-  EXPECT_EQ(http_->asked.back().authorization, "");
+  EXPECT_EQ(Http().asked.back().authorization, "");
   // Until there are some.
   const Said on{400, R"({"error":"etcdserver: user name is empty","code":3})"};
   EXPECT_TRUE(Ask({on, kToken, kDone}).ok());
-  EXPECT_EQ(http_->asked.back().authorization, "t");
+  EXPECT_EQ(Http().asked.back().authorization, "t");
 }
 
 TEST_F(EtcdGatewayTest, WhatPassesIsUnavailable_AndTheNextMemberIsAsked) {
@@ -216,10 +228,10 @@ TEST_F(EtcdGatewayTest, WhatPassesIsUnavailable_AndTheNextMemberIsAsked) {
         Said{503, R"({"error":"etcdserver: rpc not supported for learner","code":14})"},
         Said{400, R"({"error":"etcdserver: rpc not supported for learner","code":9})"},
         Said{503, R"({"error":"etcdserver: no leader","code":14})"}}) {
-    const std::string before = http_->asked.back().origin;
+    const std::string before = Http().asked.back().origin;
     EXPECT_EQ(Ask({passes}).code(), absl::StatusCode::kUnavailable) << passes.body;
     EXPECT_TRUE(Ask({kDone}).ok());
-    EXPECT_NE(http_->asked.back().origin, before);
+    EXPECT_NE(Http().asked.back().origin, before);
   }
   const Said full{400, R"({"error":"etcdserver: mvcc: database space exceeded","code":8})"};
   EXPECT_EQ(Ask({full}).code(), absl::StatusCode::kResourceExhausted);
@@ -239,7 +251,7 @@ TEST_F(EtcdGatewayTest, ACertificateWithACommonName_IsNamedAsTheCause) {
 }
 
 TEST_F(EtcdGatewayTest, ADeniedKeyIsNamed) {
-  gateway_->Ask(kRange, {{"key", EtcdBase64("grid/shop")}}, seconds(5), [this](const auto& answer) {
+  Request(kRange, {{"key", EtcdBase64("grid/shop")}}, seconds(5), [this](const auto& answer) {
     EXPECT_EQ(answer.status().message(), "etcd: permission denied for grid/shop");
     results_.push_back(answer.status().code());
   });
@@ -253,19 +265,19 @@ TEST_F(EtcdGatewayTest, AWatchAsksForAMemberThatHasALeader) {
   const auto stream = gateway_->Open(
       "/v3/watch", {}, seconds(5), /*duplex=*/true, [](const json::object&) {},
       [&why](const absl::Status& status) { why = status.ToString(); });
-  EXPECT_THAT(http_->asked.back().fields,
+  EXPECT_THAT(Http().asked.back().fields,
               ElementsAre(std::pair("Grpc-Metadata-hasleader", "true")));
-  http_->waiting.front()({200, "{\"error\":{\"grpc_code\":14,\"message\":\"no leader\"}}\n"});
+  Http().waiting.front()({200, "{\"error\":{\"grpc_code\":14,\"message\":\"no leader\"}}\n"});
   EXPECT_THAT(why, HasSubstr("UNAVAILABLE: etcd: no leader"));
 }
 
 TEST_F(EtcdGatewayTest, SeveralFailuresOfOneMember_LeadToTheNext_NotBackToIt) {
   EXPECT_TRUE(Ask({kToken, kDone}).ok());
-  gateway_->Ask(kRange, {}, seconds(5), [](const auto&) {});
+  Request(kRange, {}, seconds(5), [](const auto&) {});
   const Said away{503, R"({"error":"etcdserver: no leader","code":14})"};
   EXPECT_FALSE(Ask({away, away}).ok());
   EXPECT_TRUE(Ask({kDone}).ok());
-  EXPECT_EQ(http_->asked.back().origin, "http://b:1");
+  EXPECT_EQ(Http().asked.back().origin, "http://b:1");
 }
 
 TEST_F(EtcdGatewayTest, WatchesFallBackToPlainRequests_OnlyAfterRepeatedFailures) {
@@ -292,7 +304,7 @@ TEST_F(EtcdGatewayTest, AnOversizedEventEndsTheWatch) {
       "/v3/watch", {}, seconds(5), /*duplex=*/true, [&events](const json::object&) { ++events; },
       [&ends](const absl::Status& status) { ends.push_back(status.code()); });
   const std::string fits = "{\"result\":{}}\n";  // exactly
-  http_->waiting.front()({200, fits + fits + " " + fits + fits});
+  Http().waiting.front()({200, fits + fits + " " + fits + fits});
   EXPECT_EQ(events, 2);
   EXPECT_THAT(ends, ElementsAre(absl::StatusCode::kResourceExhausted));
   EXPECT_EQ(gateway_->answers_too_large(), 1u);

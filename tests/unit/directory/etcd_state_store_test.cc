@@ -51,7 +51,7 @@ class EtcdStateStoreTest : public ::testing::Test {
   }
   // Responds to every request in flight, and lets the pause before a retry pass.
   void Respond(const Said& said) {
-    for (auto& respond : std::exchange(http_->waiting, {})) respond(said);
+    for (auto& respond : std::exchange(Http().waiting, {})) respond(said);
     testing::RunFor(io_, *clock_, std::chrono::seconds(1));
   }
   void Wait(int milliseconds) {
@@ -59,7 +59,7 @@ class EtcdStateStoreTest : public ::testing::Test {
   }
   // Responds to one request, by its position in `asked`. Not to be mixed with Respond.
   void RespondTo(size_t request, const Said& said) {
-    std::exchange(http_->waiting.at(request), nullptr)(said);
+    std::exchange(Http().waiting.at(request), nullptr)(said);
     Wait(1);
   }
   static Said Found(const char* record) {
@@ -69,6 +69,12 @@ class EtcdStateStoreTest : public ::testing::Test {
 
   const Said away_{503, R"({"error":"etcdserver: request timed out","code":14})"};
   const Said written_{200, R"({"succeeded":true,"header":{"revision":"7"}})"};
+  // Lets the coroutines begin that the test has started from outside of the loop.
+  FakeHttp& Http() {
+    testing::Drain(io_);
+    return *http_;
+  }
+
   asio::io_context io_;
   const std::shared_ptr<testing::VirtualClock> clock_ = std::make_shared<testing::VirtualClock>();
   FakeHttp* http_ = nullptr;
@@ -86,11 +92,11 @@ TEST_F(EtcdStateStoreTest, ARetryPrecedesTheNextSave_AndNoWriteCanLandAfterALate
   Respond(written_);
   Respond(written_);
   EXPECT_THAT(results_, ElementsAre(Code::kOk, Code::kOk));
-  ASSERT_EQ(http_->asked.size(), 4u);
-  EXPECT_EQ(http_->asked[1].origin, "http://b:1");
-  EXPECT_THAT(http_->asked[2].body, HasSubstr(EtcdBase64("grid-state 1 5 1\n1")));
-  EXPECT_THAT(http_->asked[2].body, HasSubstr(R"("mod_revision":"3")"));
-  EXPECT_THAT(http_->asked[3].body, HasSubstr(R"("result":"LESS","mod_revision":"8")"));
+  ASSERT_EQ(Http().asked.size(), 4u);
+  EXPECT_EQ(Http().asked[1].origin, "http://b:1");
+  EXPECT_THAT(Http().asked[2].body, HasSubstr(EtcdBase64("grid-state 1 5 1\n1")));
+  EXPECT_THAT(Http().asked[2].body, HasSubstr(R"("mod_revision":"3")"));
+  EXPECT_THAT(Http().asked[3].body, HasSubstr(R"("result":"LESS","mod_revision":"8")"));
 }
 
 TEST_F(EtcdStateStoreTest, ASaveThatMayHaveLanded_IsNotReportedAsRefused) {
@@ -104,7 +110,7 @@ TEST_F(EtcdStateStoreTest, AWriteMayTakeFiveSeconds) {
   for (const int endpoints : {1, 2, 3, 5}) {
     UseEndpoints(endpoints);
     Save("1");
-    EXPECT_EQ(http_->asked.at(0).limit, std::chrono::seconds(5)) << endpoints;
+    EXPECT_EQ(Http().asked.at(0).limit, std::chrono::seconds(5)) << endpoints;
     Wait(4'900);
     RespondTo(0, written_);
     EXPECT_THAT(std::exchange(results_, {}), ElementsAre(Code::kOk)) << endpoints;
@@ -116,7 +122,7 @@ TEST_F(EtcdStateStoreTest, ASaveLeavesEachSilentEndpointAfterTwoSeconds) {
     UseEndpoints(2 * silent + 1);
     Save("1");
     Wait(silent * 2'200);
-    EXPECT_EQ(http_->asked.back().origin, gateway_->options().endpoints[silent]);
+    EXPECT_EQ(Http().asked.back().origin, gateway_->options().endpoints[silent]);
     RespondTo(silent, Found("grid-state 1 5 -\n"));
     RespondTo(silent + 1, written_);
     RespondTo(0, away_);  // after the end of its save
@@ -131,16 +137,16 @@ TEST_F(EtcdStateStoreTest, ASlowWriteDoesNotWaitForItsRetry) {
   RespondTo(0, written_);
   EXPECT_THAT(results_, ElementsAre(Code::kOk));
   RespondTo(2, {200, R"({"header":{"revision":"7"}})"});
-  EXPECT_EQ(http_->asked.size(), 3u);
+  EXPECT_EQ(Http().asked.size(), 3u);
 }
 
 TEST_F(EtcdStateStoreTest, OnlyTheFirstResponseOfTwoSlowReadsCounts) {
   Save(std::string(70'000, 'x'));  // a large save reads first
   Wait(2'200);
   RespondTo(0, Found("grid-state 1 5 -\n"));
-  EXPECT_EQ(http_->asked.size(), 3u);
+  EXPECT_EQ(Http().asked.size(), 3u);
   RespondTo(1, Found("grid-state 1 5 -\n"));
-  EXPECT_EQ(http_->asked.size(), 3u);
+  EXPECT_EQ(Http().asked.size(), 3u);
   RespondTo(2, written_);
   EXPECT_THAT(results_, ElementsAre(Code::kOk));
 }
@@ -156,7 +162,7 @@ TEST_F(EtcdStateStoreTest, ALoadLeavesASilentEndpointAfterTwoSeconds) {
   RespondTo(1, Found("grid-state 1 4 -\n"));
   RespondTo(2, written_);
   EXPECT_THAT(results_, ElementsAre(Code::kOk));
-  EXPECT_EQ(http_->asked.size(), 3u);
+  EXPECT_EQ(Http().asked.size(), 3u);
 }
 
 TEST_F(EtcdStateStoreTest, AWriteThatLandsAfterItsTimeoutIsNotRepeated) {
@@ -164,7 +170,7 @@ TEST_F(EtcdStateStoreTest, AWriteThatLandsAfterItsTimeoutIsNotRepeated) {
   Respond(away_);
   Respond(Found("grid-state 1 5 1\n1"));
   EXPECT_THAT(results_, ElementsAre(Code::kOk));
-  EXPECT_EQ(http_->asked.size(), 2u);
+  EXPECT_EQ(Http().asked.size(), 2u);
 }
 
 TEST_F(EtcdStateStoreTest, AnEqualStateOfAnEarlierEpochOrRevisionIsWrittenAgain) {
@@ -173,7 +179,7 @@ TEST_F(EtcdStateStoreTest, AnEqualStateOfAnEarlierEpochOrRevisionIsWrittenAgain)
     Save("1");
     Respond(away_);
     Respond(Found(record));
-    EXPECT_EQ(http_->waiting.size(), 1u) << record;
+    EXPECT_EQ(Http().waiting.size(), 1u) << record;
     Respond({200, R"({"succeeded":true,"header":{"revision":"3"}})"});
   }
   EXPECT_THAT(results_, ElementsAre(Code::kOk, Code::kOk));
@@ -190,7 +196,7 @@ TEST_F(EtcdStateStoreTest, CancellationEndsTheRetries) {
 
 TEST_F(EtcdStateStoreTest, ABurstWaits_WithinBoundsOnBytesAndTime) {
   for (int i = 0; i < 60; ++i) Save("x", absl::StrCat("r/k/", i / 2));
-  EXPECT_EQ(http_->waiting.size(), EtcdOptions().max_requests);
+  EXPECT_EQ(Http().waiting.size(), EtcdOptions().max_requests);
   Save(std::string(50'000, 'x'));
   for (int second = 0; second < 20; ++second) Respond(away_);
   EXPECT_THAT(std::exchange(results_, {}), ElementsAre(Code::kResourceExhausted));
@@ -205,7 +211,7 @@ TEST_F(EtcdStateStoreTest, ADamagedRecordOrALaterFormatIsNotOverwritten) {
   for (const char* record : {"grid-state 1 4 9\ncut", "grid-state 2 4 3\nnew"}) {
     Save("1");
     Respond({200, absl::StrCat(R"({"responses":[{"response_range":)", Found(record).body, "}]}")});
-    EXPECT_TRUE(http_->waiting.empty()) << record;
+    EXPECT_TRUE(Http().waiting.empty()) << record;
   }
   EXPECT_THAT(results_, ElementsAre(Code::kDataLoss, Code::kDataLoss));
 }
@@ -223,7 +229,7 @@ TEST_F(EtcdStateStoreTest, ARefusalEndsWithItsCause_WithoutAnotherSave) {
   EXPECT_THAT(results_, ElementsAre(Code::kResourceExhausted));
   EXPECT_EQ(probe(full), Code::kResourceExhausted);
   EXPECT_EQ(probe(Said{200, "{}"}), Code::kOk);
-  EXPECT_EQ(http_->asked.size(), 3u);
+  EXPECT_EQ(Http().asked.size(), 3u);
 }
 
 TEST(OwnStateStoreTest, EraseIsUnimplementedByDefault) {

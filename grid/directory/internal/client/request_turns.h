@@ -42,16 +42,6 @@ class RequestTurns {
     });
   }
 
-  // The same for a member function of `table`.
-  template <typename Table, typename Call, typename Done>
-  void Run(Table& table, void (Table::*operation)(Call, Duration, Done), Call call, Duration limit,
-           Done done) {
-    Run(limit, std::move(done),
-        [&table, operation, call = std::move(call)](Duration left, Done answered) mutable {
-          (table.*operation)(std::move(call), left, std::move(answered));
-        });
-  }
-
   // Operations whose turn came too late; any thread.
   uint64_t missed() const { return missed_; }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <boost/json/serialize.hpp>
+#include <functional>
 #include <limits>
 #include <optional>
 
@@ -224,61 +225,53 @@ absl::Status EtcdGateway::WithTlsHint(const absl::Status& error, size_t endpoint
                    "speaks only gRPC, use that of etcd's --listen-client-http-urls"));
 }
 
-void EtcdGateway::Send(size_t endpoint, HttpPost post, const json::object& body, Done done) {
+asio::awaitable<EtcdAnswer> EtcdGateway::Send(size_t endpoint, HttpPost post) {
   const uint64_t number = ++last_exchange_;
-  const auto answer = std::make_shared<std::string>();
   post.origin = options_.endpoints[endpoint];
-  post.body = json::serialize(body);
   post.idempotent = Idempotent(post.target);
-  exchanges_[number] = http_->Post(
-      std::move(post),
-      [this, answer](std::string_view part) {
-        // What is beyond is not kept, and makes the answer unusable.
-        if (answer->size() <= options_.max_answer_bytes) answer->append(part);
-      },
-      [this, number, endpoint, answer, done = std::move(done)](absl::StatusOr<int> code) mutable {
-        // Alive until this has returned.
-        const auto exchange = std::move(exchanges_[number]);
-        exchanges_.erase(number);
-        if (!code.ok()) {
-          LeaveEndpoint(endpoint);
-          if (absl::IsUnauthenticated(code.status()))
-            return done(WithErrorKind(code.status(), "etcd's certificate is not trusted"));
-          absl::Status error = code.status();
-          if (absl::IsDeadlineExceeded(error) && !answer->empty())
-            error.SetPayload(kPartialResponsePayload, {});
-          const bool no_http = error.GetPayload(kNoHttpResponsePayload).has_value();
-          return done(no_http ? WithTlsHint(error, endpoint) : error);
-        }
-        if (answer->size() > options_.max_answer_bytes) {
-          ++answers_too_large_;
-          return done(absl::ResourceExhaustedError(absl::StrCat(
-              "max_answer_bytes (", options_.max_answer_bytes, "): etcd's response is larger")));
-        }
-        absl::StatusOr<json::object> parsed = EtcdParse(*answer);
-        // What etcd answers as a stream has its error inside.
-        const bool inside = parsed.ok() && !JsonObject(*parsed, "error").empty();
-        if (const uint64_t id = parsed.ok() ? ClusterIdOf(*parsed) : 0; id != 0) cluster_id_ = id;
-        if (*code == 200 && !inside) return done(std::move(parsed));
-        const absl::Status error =
-            inside ? ErrorOf(JsonObject(*parsed, "error"), *code) : ErrorOfBody(*answer, *code);
-        // Another member may have a leader, or be no learner.
-        if (absl::IsUnavailable(error)) LeaveEndpoint(endpoint);
-        done(*code == 400 && !parsed.ok() && absl::IsUnavailable(error)
-                 ? WithTlsHint(error, endpoint)
-                 : error);
-      });
+  std::string answer;
+  const auto keep = [&](std::string_view part) {
+    // Drop the rest, because the answer is unusable beyond the limit.
+    if (answer.size() <= options_.max_answer_bytes) answer.append(part);
+  };
+  const auto code = co_await AwaitCallback<absl::StatusOr<int>>(io_, [&](auto done) {
+    exchanges_[number] = http_->Post(std::move(post), keep, std::move(done));
+  });
+  exchanges_.erase(number);
+  if (!code.ok()) {
+    LeaveEndpoint(endpoint);
+    absl::Status error = code.status();
+    if (absl::IsUnauthenticated(error))
+      co_return WithErrorKind(error, "etcd's certificate is not trusted");
+    if (absl::IsDeadlineExceeded(error) && !answer.empty())
+      error.SetPayload(kPartialResponsePayload, {});
+    co_return error.GetPayload(kNoHttpResponsePayload) ? WithTlsHint(error, endpoint) : error;
+  }
+  if (answer.size() > options_.max_answer_bytes) co_return TooLarge();
+  EtcdAnswer parsed = EtcdParse(answer);
+  // What etcd answers as a stream has its error inside.
+  const bool inside = parsed.ok() && !JsonObject(*parsed, "error").empty();
+  if (const uint64_t id = parsed.ok() ? ClusterIdOf(*parsed) : 0; id != 0) cluster_id_ = id;
+  if (*code == 200 && !inside) co_return parsed;
+  const absl::Status error =
+      inside ? ErrorOf(JsonObject(*parsed, "error"), *code) : ErrorOfBody(answer, *code);
+  if (!absl::IsUnavailable(error)) co_return error;
+  LeaveEndpoint(endpoint);  // another member may have a leader, or be no learner
+  co_return *code == 400 && !parsed.ok() ? WithTlsHint(error, endpoint) : error;
 }
 
-void EtcdGateway::Ask(std::string target, json::object body, Duration limit, Done done) {
+absl::Status EtcdGateway::TooLarge() {
+  ++answers_too_large_;
+  return absl::ResourceExhaustedError(absl::StrCat("max_answer_bytes (", options_.max_answer_bytes,
+                                                   "): etcd's response is larger"));
+}
+
+asio::awaitable<EtcdAnswer> EtcdGateway::Ask(std::string target, json::object body,
+                                             TimePoint deadline) {
   std::string key = WrittenKeyOf(body);
-  if (key.empty()) return Request(std::move(target), std::move(body), limit, std::move(done));
-  Request(std::move(target), std::move(body), limit,
-          [this, key = std::move(key),
-           done = std::move(done)](absl::StatusOr<json::object> answer) mutable {
-            NoteWrite(std::move(key), answer.status(), kRefusedWriteKeptFor);
-            done(std::move(answer));
-          });
+  EtcdAnswer answer = co_await login_.Ask(std::move(target), std::move(body), deadline);
+  if (!key.empty()) NoteWrite(std::move(key), answer.status(), kRefusedWriteKeptFor);
+  co_return answer;
 }
 
 void EtcdGateway::NoteWrite(std::string key, const absl::Status& result, Duration kept_for) {
@@ -306,19 +299,12 @@ void EtcdGateway::RetryRefusedWrite(const std::string& own_key, Duration limit, 
   if (denied && refused->writer != this) return;  // that writer may be another user
   const std::string key = denied ? refused->key : own_key;
   constexpr uint64_t kNoRevision = std::numeric_limits<int64_t>::max();
-  Request(
-      "/v3/kv/txn",
-      etcd::Transaction({etcd::Created(key, "", kNoRevision)}, {etcd::PutWithoutLease(key, "")}),
-      limit, [this, key, period](const absl::StatusOr<json::object>& answer) {
-        if (!absl::IsPermissionDenied(answer.status()))
-          NoteWrite(key, answer.status(), period + kRefusedWriteKeptFor);
-      });
-}
-
-void EtcdGateway::Request(std::string target, json::object body, Duration limit, Done done) {
-  if (options_.user.empty())
-    return Send(endpoint_, {.target = std::move(target), .limit = limit}, body, std::move(done));
-  login_.Ask(std::move(target), std::move(body), limit, std::move(done));
+  const json::object probe =
+      etcd::Transaction({etcd::Created(key, "", kNoRevision)}, {etcd::PutWithoutLease(key, "")});
+  Run(login_.Ask("/v3/kv/txn", probe, Now() + limit), [this, key, period](const auto& answer) {
+    if (!absl::IsPermissionDenied(answer.status()))
+      NoteWrite(key, answer.status(), period + kRefusedWriteKeptFor);
+  });
 }
 
 namespace {
@@ -410,133 +396,123 @@ EtcdLogin::EtcdLogin(boost::asio::io_context& io, EtcdGateway& gateway)
       first_limit_(options_.endpoints.size() > 1 ? kFirstLoginLimit
                                                  : kFirstLoginLimitOfSoleEndpoint) {}
 
-void EtcdLogin::Ask(std::string target, json::object body, Duration limit, Done done) {
-  SendWithToken(std::make_shared<Question>(
-      Question{std::move(target), std::move(body), gateway_.Now() + limit, std::move(done)}));
-}
-
-// A login costs etcd a bcrypt, which it finishes even if the caller has gone. Repeating a slow one
-// would keep a busy etcd from ever catching up, so only the connection has a short limit.
-void EtcdLogin::Login(Duration connect_limit) {
-  const std::string password =
-      options_.current_password != nullptr ? options_.current_password() : options_.password;
-  const Duration limit = std::max(limit_, connect_limit);
-  const size_t endpoint = gateway_.endpoint();
-  auto done = [this, endpoint, deadline = gateway_.Now() + limit_](const auto& answer) {
-    in_flight_.erase(endpoint);
-    if (answer.ok()) {
-      limit_ = first_limit_;
-    } else if (gateway_.Now() >= deadline) {
-      limit_ = std::clamp<Duration>(2 * limit_, kFirstLoginLimit, kLongestLoginLimit);
+asio::awaitable<EtcdAnswer> EtcdLogin::Ask(std::string target, json::object body,
+                                           TimePoint deadline) {
+  const bool has_user = !options_.user.empty();
+  for (bool logged_in = false;;) {
+    while (has_user && token_.empty() && !users_off_) {
+      const auto login = co_await AwaitCallback<absl::Status>(
+          io_, std::bind_front(&EtcdLogin::AwaitLogin, this, deadline));
+      if (!login.ok()) co_return login;
+      logged_in = true;
     }
-    ResumeWaiters(endpoint, TakeToken(answer));
-  };
-  HttpPost post{.target = "/v3/auth/authenticate", .limit = limit, .connect_limit = connect_limit};
-  // Connect again after a timeout, because the other idle connections may be dead too.
-  post.may_reuse = limit_ == first_limit_;
-  gateway_.Send(endpoint, std::move(post), {{"name", options_.user}, {"password", password}}, done);
-}
-
-absl::Status EtcdLogin::TakeToken(const absl::StatusOr<json::object>& answer) {
-  const absl::Status& why = answer.status();
-  if (absl::StrContains(why.message(), "authentication is not enabled")) {
-    users_off_ = true;
-    return absl::OkStatus();
-  }
-  if (absl::IsInvalidArgument(why) || absl::IsFailedPrecondition(why) ||
-      absl::IsPermissionDenied(why)) {
-    return absl::UnauthenticatedError(
-        absl::StrCat("user \"", options_.user, "\": ", why.message()));
-  }
-  if (!answer.ok()) return why;
-  std::string token = JsonText(*answer, "token");
-  if (token.empty()) return absl::UnavailableError("etcd gave no token");
-  token_ = std::move(token);
-  return absl::OkStatus();
-}
-
-void EtcdLogin::SendWithToken(const std::shared_ptr<Question>& question) {
-  if (token_.empty() && !users_off_) return AwaitLogin(question);
-  auto done = [this, question, sent = token_](absl::StatusOr<json::object> answer) {
-    if (absl::IsDeadlineExceeded(answer.status())) CheckToken();
-    if (absl::IsPermissionDenied(answer.status()))
-      return question->done(WithDeniedKeys(answer.status(), question->body));
-    if (!NeedsNewToken(answer.status())) return question->done(std::move(answer));
+    const std::string sent = token_;
+    EtcdAnswer answer =
+        co_await gateway_.Send(gateway_.endpoint(), {.target = target,
+                                                     .body = json::serialize(body),
+                                                     .authorization = sent,
+                                                     .limit = deadline - gateway_.Now()});
+    const absl::Status why = answer.status();
+    if (!has_user) co_return answer;
+    if (absl::IsDeadlineExceeded(why)) gateway_.Run(CheckToken());
+    if (absl::IsPermissionDenied(why)) co_return WithDeniedKeys(why, body);
+    if (!NeedsNewToken(why)) co_return answer;
     if (sent == token_) {  // otherwise another request has already replaced it
       token_.clear();
       users_off_ = false;
     }
-    if (!question->logged_in) return SendWithToken(question);
     // The password was right, but etcd has restarted or changed its users since the login.
-    const auto why = answer.status().message();
-    const bool stale = absl::StrContains(why, "auth token") || absl::StrContains(why, "auth store");
-    question->done(stale ? absl::UnavailableError(why) : answer.status());
-  };
-  const Duration left = question->deadline - gateway_.Now();
-  gateway_.Send(gateway_.endpoint(),
-                {.target = question->target, .authorization = token_, .limit = left},
-                question->body, std::move(done));
+    const bool stale = why.message().contains("auth token") || why.message().contains("auth store");
+    if (logged_in) co_return stale ? absl::UnavailableError(why.message()) : why;
+  }
+}
+
+// A login costs etcd a bcrypt, which it finishes even if the caller has gone. Repeating a slow one
+// would keep a busy etcd from ever catching up, so only the connection has a short limit.
+asio::awaitable<absl::Status> EtcdLogin::Login(size_t endpoint, Duration connect_limit) {
+  const std::string password =
+      options_.current_password != nullptr ? options_.current_password() : options_.password;
+  const json::object login{{"name", options_.user}, {"password", password}};
+  const TimePoint deadline = gateway_.Now() + limit_;
+  HttpPost post{.target = "/v3/auth/authenticate", .body = json::serialize(login)};
+  post.limit = std::max(limit_, connect_limit);
+  post.connect_limit = connect_limit;
+  // Connect again after a timeout, because the other idle connections may be dead too.
+  post.may_reuse = limit_ == first_limit_;
+  const EtcdAnswer answer = co_await gateway_.Send(endpoint, std::move(post));
+  if (answer.ok()) {
+    limit_ = first_limit_;
+    if (JsonText(*answer, "token").empty()) co_return absl::UnavailableError("etcd gave no token");
+    token_ = JsonText(*answer, "token");
+  } else if (gateway_.Now() >= deadline) {
+    limit_ = std::clamp<Duration>(2 * limit_, kFirstLoginLimit, kLongestLoginLimit);
+  }
+  const absl::Status& why = answer.status();
+  if (absl::StrContains(why.message(), "authentication is not enabled")) {
+    users_off_ = true;
+    co_return absl::OkStatus();
+  }
+  if (!absl::IsInvalidArgument(why) && !absl::IsFailedPrecondition(why) &&
+      !absl::IsPermissionDenied(why))
+    co_return why;
+  co_return absl::UnauthenticatedError(
+      absl::StrCat("user \"", options_.user, "\": ", why.message()));
 }
 
 // Drops the token if etcd serves an empty local transaction without it, but not with it. A restored etcd
 // leaves requests with an older token waiting. A slow etcd delays both alike, and so gets no login.
-void EtcdLogin::CheckToken() {
+asio::awaitable<bool> EtcdLogin::CheckToken() {
   static constexpr std::chrono::seconds kLimit{2}, kPause{6};
   const TimePoint began = gateway_.Now();
-  if (token_.empty() || began < next_check_) return;
+  if (token_.empty() || began < next_check_) co_return false;
   next_check_ = began + kPause;
-  auto with_token = [this, token = token_](const auto& answer) {
-    if (!absl::IsDeadlineExceeded(answer.status()) || token != token_) return;
-    gateway_.Warn(
-        "etcd ignores requests with the auth token, as after a restore; logging in again");
-    token_.clear();
-    next_check_ = gateway_.Now() + kFirstLoginLimit;
-  };
-  auto without_token = [this, began, with_token,
-                        endpoint = gateway_.endpoint()](const auto& answer) {
-    if (!answer.ok() && !NeedsNewToken(answer.status())) return;
-    const Duration limit = kLimit + 4 * (gateway_.Now() - began);
-    gateway_.Send(endpoint, {.target = "/v3/kv/txn", .authorization = token_, .limit = limit}, {},
-                  with_token);
-  };
+  const std::string token = token_;
+  const size_t endpoint = gateway_.endpoint();
   // Open a new connection, because a timeout would close an idle one. While DNS is unavailable, the
   // renewals of the lease depend on those.
-  gateway_.Send(gateway_.endpoint(), {.target = "/v3/kv/txn", .limit = kLimit, .may_reuse = false},
-                {}, without_token);
+  const EtcdAnswer without = co_await gateway_.Send(
+      endpoint, {.target = "/v3/kv/txn", .body = "{}", .limit = kLimit, .may_reuse = false});
+  if (!without.ok() && !NeedsNewToken(without.status())) co_return false;
+  const Duration limit = kLimit + 4 * (gateway_.Now() - began);
+  const EtcdAnswer with = co_await gateway_.Send(
+      endpoint, {.target = "/v3/kv/txn", .body = "{}", .authorization = token_, .limit = limit});
+  if (!absl::IsDeadlineExceeded(with.status()) || token != token_) co_return false;
+  gateway_.Warn("etcd ignores requests with the auth token, as after a restore; logging in again");
+  token_.clear();
+  next_check_ = gateway_.Now() + kFirstLoginLimit;
+  co_return true;
 }
 
-void EtcdLogin::AwaitLogin(const std::shared_ptr<Question>& question) {
+void EtcdLogin::AwaitLogin(TimePoint deadline, Resume resume) {
   constexpr std::chrono::seconds kShortestConnectLimit{2};
-  question->logged_in = true;
-  const auto waiter = waiters_.insert(waiters_.end(), Waiter{question, gateway_.endpoint()});
+  const size_t endpoint = gateway_.endpoint();
+  const auto waiter = waiters_.insert(waiters_.end(), Waiter{std::move(resume), endpoint});
   waiter->timer = std::make_unique<LoopTimer>(io_, gateway_.clock(), [this, waiter] {
-    const Waiter late = std::move(*waiter);
+    Waiter late = std::move(*waiter);
     waiters_.erase(waiter);
     gateway_.LeaveEndpoint(late.endpoint);
-    late.question->done(absl::DeadlineExceededError(
+    late.resume(absl::DeadlineExceededError(
         absl::StrCat(options_.endpoints[late.endpoint], ": no answer in time to the login")));
   });
-  waiter->timer->Set(question->deadline);
-  if (in_flight_.insert(gateway_.endpoint()).second)
-    Login(std::max<Duration>(question->deadline - gateway_.Now(), kShortestConnectLimit));
+  waiter->timer->Set(deadline);
+  if (!in_flight_.insert(endpoint).second) return;
+  gateway_.Run(
+      Login(endpoint, std::max<Duration>(deadline - gateway_.Now(), kShortestConnectLimit)),
+      std::bind_front(&EtcdLogin::ResumeWaiters, this, endpoint));
 }
 
 // A token is valid at all endpoints, while an error concerns only the requests that wait for its own.
 void EtcdLogin::ResumeWaiters(size_t endpoint, const absl::Status& login) {
-  std::vector<std::shared_ptr<Question>> resumed;
-  waiters_.remove_if([&](const Waiter& waiter) {
+  in_flight_.erase(endpoint);
+  std::vector<Resume> resumed;
+  waiters_.remove_if([&](Waiter& waiter) {
     if (!login.ok() && waiter.endpoint != endpoint) return false;
-    resumed.push_back(waiter.question);
+    resumed.push_back(std::move(waiter.resume));
     return true;
   });
   const std::weak_ptr<bool> alive = alive_;
-  for (const std::shared_ptr<Question>& question : resumed) {
-    if (alive.expired()) return;
-    if (login.ok()) {
-      SendWithToken(question);
-    } else {
-      question->done(login);
-    }
+  for (Resume& resume : resumed) {
+    if (!alive.expired()) resume(login);
   }
 }
 

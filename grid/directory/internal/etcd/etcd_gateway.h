@@ -3,10 +3,15 @@
 //
 // In its JSON, keys and values are base64, and 64-bit numbers are text. Internal to the etcd
 // backend; belongs to its thread.
+//
+// A sequence of requests is a coroutine, which Run starts. When the gateway is destroyed, its suspended
+// coroutines never resume, and their frames are destroyed later. So the destructors of their variables
+// must not use the gateway or its owner.
 #ifndef GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_GATEWAY_H_
 #define GRID_GRID_DIRECTORY_INTERNAL_ETCD_ETCD_GATEWAY_H_
 
 #include <atomic>
+#include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
@@ -18,6 +23,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -32,6 +38,7 @@
 #include "grid/directory/internal/json_fields.h"
 #include "grid/directory/state_store.h"
 #include "grid/loop/loop_timer.h"
+#include "grid/loop/spawn.h"
 #include "grid/transport/http_client.h"
 
 namespace grid::internal {
@@ -46,41 +53,30 @@ absl::StatusOr<json::object> EtcdParse(std::string_view text);
 inline constexpr char kPartialResponsePayload[] = "grid/partial-response";
 
 class EtcdGateway;
+using EtcdAnswer = absl::StatusOr<json::object>;
 
 // EtcdLogin: sends the requests of an EtcdGateway with the auth token of its user, and logs in when
 // that token is missing or unusable. Belongs to the gateway's thread.
 class EtcdLogin {
  public:
-  using Done = absl::AnyInvocable<void(absl::StatusOr<json::object>)>;
-
   EtcdLogin(boost::asio::io_context& io, EtcdGateway& gateway);
 
   // As EtcdGateway::Ask.
-  void Ask(std::string target, json::object body, Duration limit, Done done);
+  asio::awaitable<EtcdAnswer> Ask(std::string target, json::object body, TimePoint deadline);
   const std::string& token() const { return token_; }  // empty: none
 
  private:
-  // A request that may have to be sent again, with a new token.
-  struct Question {
-    std::string target;
-    json::object body;
-    TimePoint deadline;
-    Done done;
-    bool logged_in = false;  // it has waited for a login
-  };
+  using Resume = absl::AnyInvocable<void(absl::Status)>;
   // A request that needs a token. The timer ends its wait at its deadline.
   struct Waiter {
-    std::shared_ptr<Question> question;
+    Resume resume;
     size_t endpoint;
     std::unique_ptr<LoopTimer> timer = nullptr;
   };
 
-  void SendWithToken(const std::shared_ptr<Question>& question);
-  void CheckToken();
-  void AwaitLogin(const std::shared_ptr<Question>& question);
-  void Login(Duration connect_limit);
-  // Takes the token from the response to a login, or returns why there is none.
-  absl::Status TakeToken(const absl::StatusOr<json::object>& answer);
+  asio::awaitable<bool> CheckToken();  // true: it has dropped the token
+  void AwaitLogin(TimePoint deadline, Resume resume);
+  asio::awaitable<absl::Status> Login(size_t endpoint, Duration connect_limit);
   void ResumeWaiters(size_t endpoint, const absl::Status& login);
 
   boost::asio::io_context& io_;
@@ -98,8 +94,6 @@ class EtcdLogin {
 
 class EtcdGateway {
  public:
-  using Done = EtcdLogin::Done;
-
   // kInvalidArgument names the option or the file. `io` runs its thread.
   static absl::StatusOr<std::shared_ptr<EtcdGateway>> Make(EtcdOptions etcd,
                                                            boost::asio::io_context& io,
@@ -109,12 +103,46 @@ class EtcdGateway {
               std::unique_ptr<HttpClient> http, std::shared_ptr<LogSink> log = NullLog());
   ~EtcdGateway();
 
-  // One request, one answer. `done` is called within `limit`, never inside this call, and not at
-  // all if the gateway is destroyed before. Requests share one login for each endpoint, which
-  // goes on when they have timed out.
-  void Ask(std::string target, json::object body, Duration limit, Done done);
+  // Runs `sequence`, and passes its result to `done`, unless the gateway is destroyed before.
+  template <typename Result>
+  void Run(
+      asio::awaitable<Result> sequence,
+      std::type_identity_t<absl::AnyInvocable<void(Result)>> done = [](const Result&) {}) {
+    // Keep `done` outside of the frame, so that it is destroyed with the gateway.
+    const auto kept = std::make_shared<decltype(done)>(std::move(done));
+    completions_.insert(kept);
+    auto run = [this, weak = std::weak_ptr(kept),
+                sequence = std::move(sequence)]() mutable -> asio::awaitable<void> {
+      if (weak.expired()) co_return;
+      Result result = co_await std::move(sequence);
+      const auto finish = weak.lock();
+      completions_.erase(finish);
+      (*finish)(std::move(result));
+    };
+    Spawn(io_, std::move(run),
+          [log = log_](std::string_view what) { log->Log(LogLevel::kError, what); });
+  }
+
+  // One request. It always suspends, and ends by `deadline`. Requests share one login for each
+  // endpoint, which goes on when they have timed out.
+  asio::awaitable<EtcdAnswer> Ask(std::string target, json::object body, TimePoint deadline);
+  asio::awaitable<EtcdAnswer> Range(json::object range, TimePoint deadline) {
+    return Ask("/v3/kv/range", std::move(range), deadline);
+  }
+  asio::awaitable<EtcdAnswer> Transact(json::object transaction, TimePoint deadline) {
+    return Ask("/v3/kv/txn", std::move(transaction), deadline);
+  }
+  asio::awaitable<EtcdAnswer> Grant(int64_t ttl_s, TimePoint deadline) {
+    return Ask("/v3/lease/grant", {{"TTL", std::to_string(ttl_s)}}, deadline);
+  }
+  asio::awaitable<EtcdAnswer> KeepAlive(uint64_t lease, TimePoint deadline) {
+    return Ask("/v3/lease/keepalive", {{"ID", std::to_string(lease)}}, deadline);
+  }
+  asio::awaitable<EtcdAnswer> Revoke(uint64_t lease, TimePoint deadline) {
+    return Ask("/v3/lease/revoke", {{"ID", std::to_string(lease)}}, deadline);
+  }
   // One exchange with the endpoint of this index, without a login.
-  void Send(size_t endpoint, HttpPost post, const json::object& body, Done done);
+  asio::awaitable<EtcdAnswer> Send(size_t endpoint, HttpPost post);
 
   // If this etcd has refused a write (RefusedWrites), tries whether it still does, without changing a
   // key. This user may write `own_key`. Call it at least once in each `period`.
@@ -166,12 +194,11 @@ class EtcdGateway {
   TimePoint Now() const { return clock_->Now(); }
   // Answers and events beyond EtcdOptions::max_answer_bytes; any thread.
   uint64_t answers_too_large() const { return answers_too_large_; }
-  void CountTooLarge() { ++answers_too_large_; }
+  // Counts such an answer, and returns its error.
+  absl::Status TooLarge();
   HttpStats http() const { return http_->Stats(); }
 
  private:
-  // Ask, without noting a write.
-  void Request(std::string target, json::object body, Duration limit, Done done);
   void NoteWrite(std::string key, const absl::Status& result, Duration kept_for);
   // For an error that plain HTTP causes at a port with TLS. No effect once etcd has responded.
   absl::Status WithTlsHint(const absl::Status& error, size_t endpoint) const;
@@ -191,6 +218,7 @@ class EtcdGateway {
   EtcdLogin login_{io_, *this};
   std::map<uint64_t, std::unique_ptr<HttpExchange>> exchanges_;
   uint64_t last_exchange_ = 0;
+  std::set<std::shared_ptr<void>> completions_;  // of Run
   std::atomic<uint64_t> cluster_id_{0};
   std::atomic<uint64_t> answers_too_large_{0};
   std::atomic<uint64_t> silent_streams_{0};

@@ -5,7 +5,6 @@
 
 #include <string>
 
-#include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "grid/base/clock.h"
 #include "grid/directory/internal/etcd/etcd_gateway.h"
@@ -14,11 +13,10 @@ namespace grid::internal {
 
 enum class IfUnowned { kLeave, kTake };
 
-// Completes with kPermissionDenied if the prefix belongs to another cluster, or with the error of a
-// request. It is OK at once for an empty `cluster`, and after a warning for a user who may not use the key.
-// `done` is not called if the gateway is destroyed before.
-void CheckPrefixOwner(EtcdGateway& gateway, const std::string& cluster, IfUnowned if_unowned,
-                      Duration limit, absl::AnyInvocable<void(absl::Status)> done);
+// Returns kPermissionDenied if the prefix belongs to another cluster, or the error of a request. It is
+// OK at once for an empty `cluster`, and after a warning for a user who may not use the key.
+asio::awaitable<absl::Status> CheckPrefixOwner(EtcdGateway& gateway, std::string cluster,
+                                               IfUnowned if_unowned, TimePoint deadline);
 
 }  // namespace grid::internal
 

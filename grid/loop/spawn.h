@@ -1,6 +1,6 @@
-// Starts the coroutines of transports, and lets them wait.
-#ifndef GRID_GRID_TRANSPORT_SPAWN_H_
-#define GRID_GRID_TRANSPORT_SPAWN_H_
+// Starts the library's own coroutines, and lets them wait.
+#ifndef GRID_GRID_LOOP_SPAWN_H_
+#define GRID_GRID_LOOP_SPAWN_H_
 
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/async_result.hpp>
@@ -14,6 +14,8 @@
 #include "absl/functional/any_invocable.h"
 
 namespace grid::internal {
+
+namespace asio = boost::asio;
 
 // Runs `coroutine()` detached on `io`; it begins inside this call if the caller runs there. `failed` gets
 // what() of an exception that leaves the coroutine, on that thread. Both are kept until the
@@ -46,4 +48,4 @@ boost::asio::awaitable<Result> AwaitCallback(boost::asio::io_context& io, Begin 
 
 }  // namespace grid::internal
 
-#endif  // GRID_GRID_TRANSPORT_SPAWN_H_
+#endif  // GRID_GRID_LOOP_SPAWN_H_

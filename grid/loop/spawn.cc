@@ -1,4 +1,4 @@
-#include "grid/transport/spawn.h"
+#include "grid/loop/spawn.h"
 
 #include <boost/asio/co_spawn.hpp>
 #include <exception>
