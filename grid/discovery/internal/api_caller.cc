@@ -22,96 +22,92 @@ constexpr BackOff kApiBackOff{.first = std::chrono::milliseconds(250),
 
 }  // namespace
 
-struct ApiCaller::Call {
-  std::function<void(std::string_view)> on_line;
-  Done done;
-  ApiResponse response = {};
-};
-
-ApiCaller::ApiCaller(ApiServer server, const DiscoveryContext& context,
-                     std::function<void()> resume)
+ApiCaller::ApiCaller(ApiServer server, DiscoveryContext context)
     : server_(std::move(server)),
-      clock_(context.clock),
-      timer_(*context.io, *clock_, kApiBackOff, random_, std::move(resume)) {}
+      context_(std::move(context)),
+      timer_(*context_.io, *context_.clock, kApiBackOff, random_, [this] { Resume(0); }) {}
 
-void ApiCaller::Cancel() {
+void ApiCaller::Run(asio::awaitable<void> sequence) {
   timer_.Clear();
   exchange_.reset();
-  call_.reset();
+  resume_ = nullptr;
+  running_ = std::make_shared<bool>();
+  auto run = [running = std::weak_ptr(running_),
+              sequence = std::move(sequence)]() mutable -> asio::awaitable<void> {
+    if (!running.expired()) co_await std::move(sequence);
+  };
+  Spawn(*context_.io, std::move(run), [report = context_.report](std::string_view what) {
+    report(absl::InternalError(std::string(what)));
+  });
 }
 
-void ApiCaller::Send(Request request, Done done) {
-  Cancel();
+asio::awaitable<absl::StatusOr<int>> ApiCaller::AwaitResume() {
+  return AwaitCallback<absl::StatusOr<int>>(*context_.io,
+                                            [this](auto resume) { resume_ = std::move(resume); });
+}
+
+void ApiCaller::Resume(absl::StatusOr<int> code) {
+  exchange_.reset();
+  std::exchange(resume_, nullptr)(std::move(code));
+}
+
+asio::awaitable<absl::StatusOr<ApiResponse>> ApiCaller::Send(Request request) {
   retry_after_ = Duration(0);
-  const auto call = std::make_shared<Call>(Call{std::move(request.on_line), std::move(done)});
-  HttpPost post{.origin = server_.origin,
-                .target = std::move(request.target),
-                .body = std::move(request.body),
-                .limit = request.limit,
-                .idempotent = true,
-                .on_field =
-                    [call](std::string_view name, std::string_view value) {
-                      call->response.fields[absl::AsciiStrToLower(std::string(name))] = value;
-                    },
-                .method = std::move(request.method)};
-  if (!server_.token_file.empty()) {
-    const absl::StatusOr<std::string> token = ReadSecret("the token", server_.token_file);
-    if (!token.ok()) return call->done(token.status());
-    if (!std::all_of(token->begin(), token->end(), absl::ascii_isgraph)) {
-      return call->done(absl::InvalidArgumentError(
-          absl::StrCat(server_.token_file, " must have one line with the token and nothing else")));
-    }
-    post.authorization = absl::StrCat("Bearer ", *token);
-  } else if (!server_.token.empty()) {
-    post.authorization = absl::StrCat("Bearer ", server_.token);
+  const absl::StatusOr<std::string> token =
+      server_.token_file.empty() ? server_.token : ReadSecret("the token", server_.token_file);
+  if (!token.ok()) co_return token.status();
+  if (!server_.token_file.empty() && !std::ranges::all_of(*token, absl::ascii_isgraph)) {
+    co_return absl::InvalidArgumentError(
+        absl::StrCat(server_.token_file, " must have one line with the token and nothing else"));
   }
-  call_ = call;
-  exchange_ = server_.http->Post(
-      std::move(post), [this, call](std::string_view part) { OnPart(std::shared_ptr(call), part); },
-      [this, call](const absl::StatusOr<int>& code) { Finish(std::shared_ptr(call), code); });
-}
-
-void ApiCaller::OnPart(const std::shared_ptr<Call>& call, std::string_view part) {
-  std::string& body = call->response.body;
-  while (call == call_) {
-    const size_t end = call->on_line != nullptr ? part.find('\n') : std::string_view::npos;
-    body.append(part.substr(0, end));
-    if (body.size() > kMostResponseBytes) {
-      return Finish(call,
-                    absl::ResourceExhaustedError(absl::StrCat(
-                        "the response is too large: the limit is ", kMostResponseBytes, " bytes")));
+  ApiResponse response;
+  const auto on_field = [&](std::string_view name, std::string_view value) {
+    response.fields[absl::AsciiStrToLower(std::string(name))] = value;
+  };
+  const auto on_part = [&](std::string_view part) {
+    for (;;) {
+      const size_t end = request.on_line != nullptr ? part.find('\n') : std::string_view::npos;
+      response.body.append(part.substr(0, end));
+      if (response.body.size() > kMostResponseBytes) {
+        return Resume(absl::ResourceExhaustedError(absl::StrCat(
+            "the response is too large: the limit is ", kMostResponseBytes, " bytes")));
+      }
+      if (end == std::string_view::npos) return;
+      part.remove_prefix(end + 1);
+      if (const int code = request.on_line(std::exchange(response.body, {}))) return Resume(code);
     }
-    if (end == std::string_view::npos) return;
-    part.remove_prefix(end + 1);
-    call->on_line(std::exchange(body, {}));
-  }
-}
-
-void ApiCaller::Finish(const std::shared_ptr<Call>& call, const absl::StatusOr<int>& code) {
-  if (call != call_) return;
-  Cancel();
-  if (!code.ok()) return call->done(code.status());
-  call->response.code = *code;
-  uint32_t seconds = 0;
-  if (absl::SimpleAtoi(call->response.fields["retry-after"], &seconds)) {
+  };
+  exchange_ = server_.http->Post({.origin = server_.origin,
+                                  .target = std::move(request.target),
+                                  .body = std::move(request.body),
+                                  .authorization = token->empty() ? "" : "Bearer " + *token,
+                                  .limit = request.limit,
+                                  .idempotent = true,
+                                  .on_field = on_field,
+                                  .method = std::move(request.method)},
+                                 on_part, std::bind_front(&ApiCaller::Resume, this));
+  const absl::StatusOr<int> code = co_await AwaitResume();
+  if (!code.ok()) co_return code.status();
+  response.code = *code;
+  if (uint32_t seconds = 0; absl::SimpleAtoi(response.fields["retry-after"], &seconds))
     retry_after_ = std::chrono::seconds(std::min(seconds, kLongestRetryAfterSeconds));
-  }
-  call->done(std::move(call->response));
+  co_return response;
 }
 
-void ApiCaller::Pause(Duration time) {
-  Cancel();
+asio::awaitable<void> ApiCaller::Pause(Duration time) {
   timer_.Succeeded();
-  timer_.Set(clock_->Now() + time);
+  timer_.Set(context_.clock->Now() + time);
+  (co_await AwaitResume()).IgnoreError();
 }
 
-void ApiCaller::PauseAfterFailure() {
-  Cancel();
+asio::awaitable<void> ApiCaller::PauseAfterFailure() {
   timer_.SetAfterFailure();
-  if (retry_after_ == Duration(0)) return;
-  // The members of a cluster should not all come back at the same moment.
-  const double extra = std::uniform_real_distribution<double>(0, 0.25)(random_);
-  timer_.Set(clock_->Now() + std::chrono::duration_cast<Duration>(retry_after_ * (1 + extra)));
+  if (retry_after_ != Duration(0)) {
+    // The members of a cluster should not all come back at the same moment.
+    const double factor = std::uniform_real_distribution<double>(1, 1.25)(random_);
+    timer_.Set(context_.clock->Now() + std::chrono::duration_cast<Duration>(retry_after_ * factor));
+  }
+  (co_await AwaitResume()).IgnoreError();
 }
 
 absl::Status ApiError(int code, std::string_view text) {

@@ -1,21 +1,22 @@
-// ApiCaller: one sequence of requests to the HTTP API of Kubernetes or Consul, one at a time, with
-// the pauses between them. It reads the token for each request, because tokens rotate.
+// ApiCaller: runs one coroutine that sends requests to the HTTP API of Kubernetes or Consul, and pauses
+// between them. It reads the token for each request, because tokens rotate.
 //
-// Belongs to one thread. Nothing is called once it is destroyed.
+// Belongs to one thread. When it is destroyed, its coroutine never resumes.
 #ifndef GRID_GRID_DISCOVERY_INTERNAL_API_CALLER_H_
 #define GRID_GRID_DISCOVERY_INTERNAL_API_CALLER_H_
 
 #include <functional>
 #include <map>
 #include <memory>
-#include <optional>
 #include <random>
 #include <string>
 #include <string_view>
 
+#include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "grid/discovery.h"
 #include "grid/loop/retries.h"
+#include "grid/loop/spawn.h"
 #include "grid/transport/http_client.h"
 
 namespace grid::internal {
@@ -40,34 +41,32 @@ class ApiCaller {
     std::string target = {};
     std::string body = {};
     Duration limit = std::chrono::seconds(10);  // for the whole response
-    // Gets each line of the body as it comes. It may begin another request or a pause.
-    std::function<void(std::string_view)> on_line = nullptr;
+    // Gets each line of the body as it comes. A result other than 0 ends the request with that code.
+    std::function<int(std::string_view)> on_line = nullptr;
   };
-  using Done = std::function<void(const absl::StatusOr<ApiResponse>&)>;
 
-  // `resume` is called at the end of each pause.
-  ApiCaller(ApiServer server, const DiscoveryContext& context, std::function<void()> resume);
+  ApiCaller(ApiServer server, DiscoveryContext context);
 
-  // These three cancel the request in flight and the pause.
-  void Send(Request request, Done done);
+  // Starts `sequence` in place of the previous one, which never resumes.
+  void Run(asio::awaitable<void> sequence);
+
+  asio::awaitable<absl::StatusOr<ApiResponse>> Send(Request request);
   // After a success.
-  void Pause(Duration time);
+  asio::awaitable<void> Pause(Duration time);
   // The pause grows with each failure in a row, and is at least what the server has asked for.
-  void PauseAfterFailure();
+  asio::awaitable<void> PauseAfterFailure();
 
  private:
-  struct Call;
-
-  void OnPart(const std::shared_ptr<Call>& call, std::string_view part);
-  void Finish(const std::shared_ptr<Call>& call, const absl::StatusOr<int>& code);
-  void Cancel();
+  asio::awaitable<absl::StatusOr<int>> AwaitResume();
+  void Resume(absl::StatusOr<int> code);
 
   const ApiServer server_;
-  const std::shared_ptr<Clock> clock_;
+  const DiscoveryContext context_;
   std::mt19937_64 random_{std::random_device()()};
   RetryTimer timer_;
   Duration retry_after_{0};
-  std::shared_ptr<Call> call_;
+  std::shared_ptr<bool> running_;  // replaced by each Run
+  absl::AnyInvocable<void(absl::StatusOr<int>)> resume_;
   std::unique_ptr<HttpExchange> exchange_;
 };
 

@@ -49,22 +49,20 @@ class ConsulDiscovery final : public Discovery {
 
   void Start(DiscoveryContext context) override {
     context_ = std::move(context);
-    query_.emplace(server_, context_, [this] { Query(); });
-    if (context_.self.member.empty()) return Query();
+    query_.emplace(server_, context_);
+    if (context_.self.member.empty()) return query_->Run(Follow());
     // A restart under the same name replaces the registration.
     id_ = absl::StrCat(service_, "-", context_.self.host, "-", context_.self.port);
     std::replace_if(
         id_.begin(), id_.end(),
         [](unsigned char c) { return !absl::ascii_isalnum(c) && c != '.' && c != '-'; }, '_');
-    agent_.emplace(server_, context_, [this] { registered_ ? Pass() : Register(); });
-    Register();
+    agent_.emplace(server_, context_).Run(KeepRegistered());
   }
 
   void Leave(const std::function<void()>& done) override {
     query_.reset();
     if (!agent_.has_value()) return done();
-    agent_->Send({.method = "PUT", .target = "/v1/agent/service/deregister/" + id_},
-                 [done](const absl::StatusOr<ApiResponse>&) { done(); });
+    agent_->Run(Deregister(done));
   }
 
   void Stop() override {
@@ -78,7 +76,17 @@ class ConsulDiscovery final : public Discovery {
     return response->code == 200 ? absl::OkStatus() : ApiError(response->code, response->body);
   }
 
-  void Register() {
+  asio::awaitable<absl::Status> Put(std::string path, std::string body = "") {
+    co_return StatusOf(co_await agent_->Send(
+        {.method = "PUT", .target = "/v1/agent/" + path, .body = std::move(body)}));
+  }
+
+  asio::awaitable<void> Deregister(std::function<void()> done) {
+    (co_await Put("service/deregister/" + id_)).IgnoreError();
+    done();
+  }
+
+  asio::awaitable<void> KeepRegistered() {
     const Endpoint& self = context_.self;
     const json::object service{
         {"ID", id_},
@@ -90,63 +98,57 @@ class ConsulDiscovery final : public Discovery {
         {"Check", json::object{{"TTL", kCheckTtl},
                                {"Status", "passing"},
                                {"DeregisterCriticalServiceAfter", kDeregisterAfter}}}};
-    agent_->Send(
-        {.method = "PUT", .target = "/v1/agent/service/register", .body = json::serialize(service)},
-        [this](const absl::StatusOr<ApiResponse>& response) {
-          const absl::Status status = StatusOf(response);
-          registered_ = status.ok();
-          if (registered_) {
-            unregistered_ = absl::OkStatus();
-            agent_->Pause(kHeartbeatInterval);
-          } else {
-            unregistered_ = WithErrorKind(absl::UnavailableError(absl::StrCat(
-                                              "this node can't register: ", status.message())),
-                                          ErrorKind(status));
-            context_.report(unregistered_);
-            agent_->PauseAfterFailure();
-          }
-          // The first query follows the registration, so that its list is not empty.
-          if (registered_ || !queried_) {
-            index_ = 0;
-            Query();
-          }
-        });
-  }
-
-  void Pass() {
-    agent_->Send({.method = "PUT", .target = "/v1/agent/check/pass/service:" + id_},
-                 [this](const absl::StatusOr<ApiResponse>& response) {
-                   // An agent that has restarted may have lost the registration.
-                   StatusOf(response).ok() ? agent_->Pause(kHeartbeatInterval) : Register();
-                 });
+    for (bool first = true;; first = false) {
+      absl::Status status = co_await Put("service/register", json::serialize(service));
+      // The first query follows the registration, so that its list is not empty.
+      if (status.ok() || first) query_->Run(Follow());
+      if (!status.ok()) {
+        unregistered_ = WithErrorKind(
+            absl::UnavailableError(absl::StrCat("this node can't register: ", status.message())),
+            ErrorKind(status));
+        context_.report(unregistered_);
+        co_await agent_->PauseAfterFailure();
+        continue;
+      }
+      unregistered_ = absl::OkStatus();
+      // Register again after a failure, because an agent that has restarted may have lost the entry.
+      while (status.ok()) {
+        co_await agent_->Pause(kHeartbeatInterval);
+        status = co_await Put("check/pass/service:" + id_);
+      }
+    }
   }
 
   // Instances whose checks fail are listed too. A member decides by itself which members are up.
   // With `stale`, a server responds even without a leader.
-  void Query() {
-    queried_ = true;
-    query_->Send({.target = absl::StrCat("/v1/health/service/", service_, "?index=", index_,
-                                         "&wait=", kQueryWait.count(), "s&stale"),
-                  .limit = kQueryWait + kQueryOverdue},
-                 [this](const absl::StatusOr<ApiResponse>& response) { OnInstances(response); });
+  asio::awaitable<void> Follow() {
+    for (uint64_t index = 0;;) {
+      auto response = co_await query_->Send(
+          {.target = absl::StrCat("/v1/health/service/", service_, "?index=", index,
+                                  "&wait=", kQueryWait.count(), "s&stale"),
+           .limit = kQueryWait + kQueryOverdue});
+      const absl::StatusOr<std::vector<Endpoint>> endpoints = EndpointsOf(response);
+      context_.report(endpoints);
+      if (!endpoints.ok()) {
+        index = 0;  // a new token changes no index, so the next query must not block
+        co_await query_->PauseAfterFailure();
+        continue;
+      }
+      if (!unregistered_.ok()) context_.report(unregistered_);
+      uint64_t next = 0;
+      if (!absl::SimpleAtoi(response->fields["x-consul-index"], &next) || next == 0) next = 1;
+      // After a restart the index begins again, and a query for the old one would wait in vain.
+      index = next < index ? 0 : next;
+      co_await query_->Pause(kBetweenQueries);
+    }
   }
 
-  void OnInstances(const absl::StatusOr<ApiResponse>& response) {
-    absl::Status status = StatusOf(response);
-    const json::value instances = ParseJson(status.ok() ? response->body : "").value_or(nullptr);
-    if (!instances.is_array()) {
-      status.Update(absl::UnavailableError("the response is no list of instances"));
-      index_ = 0;
-      context_.report(status);
-      return query_->PauseAfterFailure();
-    }
-    uint64_t index = 0;
-    const auto field = response->fields.find("x-consul-index");
-    if (field == response->fields.end() || !absl::SimpleAtoi(field->second, &index)) index = 0;
-    // After a restart the index begins again, and a query for the old one would wait in vain.
-    index = std::max<uint64_t>(index, 1);
-    index_ = index < index_ ? 0 : index;
-
+  absl::StatusOr<std::vector<Endpoint>> EndpointsOf(
+      const absl::StatusOr<ApiResponse>& response) const {
+    if (absl::Status status = StatusOf(response); !status.ok()) return status;
+    const json::value instances = ParseJson(response->body).value_or(nullptr);
+    if (!instances.is_array())
+      return absl::UnavailableError("the response is no list of instances");
     std::vector<Endpoint> endpoints;
     for (const json::value& instance : instances.get_array()) {
       const json::object& service = JsonObject(JsonObject(instance), "Service");
@@ -169,18 +171,11 @@ class ConsulDiscovery final : public Discovery {
     std::erase_if(endpoints, [&](const Endpoint& endpoint) {
       return endpoint.member.empty() && named.contains({endpoint.host, endpoint.port});
     });
-    if (endpoints.empty() && unregistered_.ok()) {
-      // That is also the response to a token that may not read the service. A new token changes no
-      // index, so the next query does not block.
-      index_ = 0;
-      query_->PauseAfterFailure();
-      return context_.report(absl::NotFoundError(
-          "no instance is listed; with ACLs, consul_token_file needs a token with service:read and "
-          "node:read"));
-    }
-    query_->Pause(kBetweenQueries);
-    context_.report(std::move(endpoints));
-    if (!unregistered_.ok()) context_.report(unregistered_);
+    if (!endpoints.empty() || !unregistered_.ok()) return endpoints;
+    // That is also the response to a token that may not read the service.
+    return absl::NotFoundError(
+        "no instance is listed; with ACLs, consul_token_file needs a token with service:read and "
+        "node:read");
   }
 
   const std::string service_;
@@ -188,9 +183,7 @@ class ConsulDiscovery final : public Discovery {
   DiscoveryContext context_;
   std::optional<ApiCaller> query_, agent_;
   std::string id_;  // of our registration
-  bool registered_ = false, queried_ = false;
   absl::Status unregistered_;  // why the last registration has failed
-  uint64_t index_ = 0;
 };
 
 }  // namespace

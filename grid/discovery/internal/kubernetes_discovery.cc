@@ -22,7 +22,16 @@ constexpr std::chrono::seconds kWatchFor{30};
 constexpr std::chrono::seconds kWatchOverdue{10};
 // Between two requests, so that a server that ends each watch at once is not asked in a tight loop.
 constexpr std::chrono::milliseconds kBetweenWatches{250};
-constexpr int kGone = 410;
+
+// A new list cures it, so it is not reported.
+absl::Status VersionTooOld() { return absl::AbortedError("the resourceVersion is too old"); }
+
+absl::Status KubernetesError(int code, const std::string& body) {
+  if (code == 410) return VersionTooOld();
+  const json::value status = ParseJson(body).value_or(nullptr);
+  const std::string message = JsonText(JsonObject(status), "message");
+  return ApiError(code, message.empty() ? body : message);
+}
 
 class KubernetesDiscovery final : public Discovery {
  public:
@@ -34,8 +43,7 @@ class KubernetesDiscovery final : public Discovery {
   }
   void Start(DiscoveryContext context) override {
     context_ = std::move(context);
-    api_.emplace(server_, context_, [this] { version_.empty() ? List() : Watch(); });
-    List();
+    api_.emplace(server_, context_).Run(Follow());
   }
   void Stop() override { api_.reset(); }
 
@@ -52,82 +60,84 @@ class KubernetesDiscovery final : public Discovery {
                         seed_.name);
   }
 
-  void List(const std::string& page = "", Slices listed = {}) {
-    const std::string target = absl::StrCat(Target(), "&limit=", kSlicesPerPage,
-                                            page.empty() ? "" : "&continue=", PercentEncoded(page));
-    api_->Send({.target = target}, [this, listed = std::move(listed)](
-                                       const absl::StatusOr<ApiResponse>& response) mutable {
-      OnPage(response, std::move(listed));
-    });
-  }
-
-  void OnPage(const absl::StatusOr<ApiResponse>& response, Slices listed) {
-    if (!response.ok() || response->code != 200) return Fail(response);
-    const json::value body = ParseJson(response->body).value_or(nullptr);
-    const json::object& metadata = JsonObject(JsonObject(body), "metadata");
-    if (JsonText(metadata, "resourceVersion").empty()) {
-      return Fail(absl::UnavailableError("the response is no list of EndpointSlices"));
+  asio::awaitable<void> Follow() {
+    for (;;) {
+      absl::Status status;
+      if (version_.empty()) status = co_await List();
+      if (status.ok()) status = co_await Watch();
+      if (status.ok()) {
+        co_await api_->Pause(kBetweenWatches);
+        continue;
+      }
+      version_.clear();
+      if (status != VersionTooOld()) context_.report(status);
+      co_await api_->PauseAfterFailure();
     }
-    for (const json::value& slice : JsonArray(JsonObject(body), "items"))
-      Put(JsonObject(slice), listed);
-    const std::string next = JsonText(metadata, "continue");
-    if (!next.empty() && listed.size() < kMostSlices) return List(next, std::move(listed));
-    slices_ = std::move(listed);
-    version_ = JsonText(metadata, "resourceVersion");
-    Report();
-    Watch();
   }
 
-  void Watch() {
+  asio::awaitable<absl::Status> List() {
+    Slices listed;
+    std::string page;
+    do {
+      const std::string target =
+          absl::StrCat(Target(), "&limit=", kSlicesPerPage,
+                       page.empty() ? "" : "&continue=", PercentEncoded(page));
+      const auto response = co_await api_->Send({.target = target});
+      if (!response.ok()) co_return response.status();
+      if (response->code != 200) co_return KubernetesError(response->code, response->body);
+      const json::value body = ParseJson(response->body).value_or(nullptr);
+      const json::object& metadata = JsonObject(JsonObject(body), "metadata");
+      version_ = JsonText(metadata, "resourceVersion");
+      if (version_.empty())
+        co_return absl::UnavailableError("the response is no list of EndpointSlices");
+      for (const json::value& slice : JsonArray(JsonObject(body), "items"))
+        Put(JsonObject(slice), listed);
+      page = JsonText(metadata, "continue");
+    } while (!page.empty() && listed.size() < kMostSlices);
+    slices_ = std::move(listed);
+    Report();
+    co_return absl::OkStatus();
+  }
+
+  asio::awaitable<absl::Status> Watch() {
     // Unless an event brings a newer version, the next step is a new list.
     const std::string target = absl::StrCat(
         Target(), "&watch=true&allowWatchBookmarks=true&timeoutSeconds=", kWatchFor.count(),
         "&resourceVersion=", PercentEncoded(std::exchange(version_, "")));
-    refusal_.clear();
-    api_->Send({.target = target,
-                .limit = kWatchFor + kWatchOverdue,
-                .on_line = [this](std::string_view line) { OnEvent(line); }},
-               [this](absl::StatusOr<ApiResponse> response) {
-                 if (response.ok() && response->code == 200) return api_->Pause(kBetweenWatches);
-                 if (response.ok()) response->body.insert(0, refusal_);
-                 Fail(response);
-               });
+    std::string refusal;
+    const auto response = co_await api_->Send(
+        {.target = target, .limit = kWatchFor + kWatchOverdue, .on_line = [&](auto line) {
+           return OnEvent(line, refusal);
+         }});
+    if (!response.ok() || response->code == 200) co_return response.status();
+    co_return KubernetesError(response->code, refusal + response->body);
   }
 
-  void OnEvent(std::string_view line) {
+  // Returns the code of an error event, otherwise 0. `refusal` gets the text of an error.
+  int OnEvent(std::string_view line, std::string& refusal) {
     const json::value event = ParseJson(line).value_or(nullptr);
     const std::string type = JsonText(JsonObject(event), "type");
     const json::object& object = JsonObject(JsonObject(event), "object");
     if (type.empty()) {
       // The body of an error, whose code comes at the end.
-      if (refusal_.empty()) refusal_ = line;
-      return;
+      if (refusal.empty()) refusal = line;
+      return 0;
     }
     if (type == "ERROR") {
-      return Fail(ApiResponse{.code = static_cast<int>(JsonNumber(object, "code") % 1000),
-                              .body = JsonText(object, "message")});
+      refusal = JsonText(object, "message");
+      const auto code = static_cast<int>(JsonNumber(object, "code") % 1000);
+      return code >= 300 ? code : 500;
     }
     const json::object& metadata = JsonObject(object, "metadata");
     version_ = JsonText(metadata, "resourceVersion");
-    if (type == "BOOKMARK") return;
+    if (type == "BOOKMARK") return 0;
     if (type == "DELETED") {
       slices_.erase(JsonText(metadata, "name"));
     } else {
       Put(object, slices_);
     }
     Report();
-  }
-
-  void Fail(const absl::StatusOr<ApiResponse>& response) {
-    version_.clear();
-    if (!response.ok()) {
-      context_.report(response.status());
-    } else if (response->code != kGone) {  // our version is too old, which a new list cures
-      const json::value status = ParseJson(response->body).value_or(nullptr);
-      const std::string message = JsonText(JsonObject(status), "message");
-      context_.report(ApiError(response->code, message.empty() ? response->body : message));
-    }
-    api_->PauseAfterFailure();
+    return 0;
   }
 
   // The seed's port; otherwise the one named grid, the only one, or our own. 0: there is none.
@@ -198,7 +208,6 @@ class KubernetesDiscovery final : public Discovery {
   std::optional<ApiCaller> api_;
   Slices slices_;
   std::string version_;  // the resourceVersion at which to watch; empty: list first
-  std::string refusal_;  // the first line of a watch that is no event
 };
 
 }  // namespace

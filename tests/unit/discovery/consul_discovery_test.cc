@@ -49,6 +49,7 @@ TEST_F(ConsulDiscoveryTest, DeregistersWhenItLeaves) {
   Respond("register", 200, "");
   bool left = false;
   source_->Leave([&] { left = true; });
+  testing::Drain(io_);
   Respond("deregister/grid-__1-7420", 200, "");
   EXPECT_TRUE(left);
   RunFor(seconds(60));

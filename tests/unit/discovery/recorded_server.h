@@ -66,6 +66,7 @@ class RecordedServerTest : public ::testing::Test {
            error_ = std::string(found.status().message());
            if (found.ok()) endpoints_ = *std::move(found);
          }});
+    testing::Drain(io_);
   }
   void RunFor(Duration time) { testing::RunFor(io_, *clock_, time); }
 
@@ -89,6 +90,7 @@ class RecordedServerTest : public ::testing::Test {
     for (const auto& [name, value] : fields) exchange->request.on_field(name, value);
     Stream(exchange, body);
     if (exchange->open) exchange->done(code);
+    testing::Drain(io_);
   }
   std::string Addresses() const {
     return absl::StrJoin(endpoints_, " ", [](std::string* out, const Endpoint& endpoint) {
