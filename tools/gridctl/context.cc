@@ -17,8 +17,8 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_replace.h"
 #include "grid/admin/settings/command_line.h"
+#include "grid/admin/settings/node_flags.h"
 #include "grid/base/env_file.h"
 #include "grid/base/text_file.h"
 #include "grid/node/options/manager_options.h"
@@ -60,12 +60,8 @@ std::string CheckContextName(const std::string& name) {
 
 // What an option was given, as its environment variable has it. Files are found from anywhere.
 std::string Setting(const CLI::Option& option) {
-  static const std::set<std::string> kFiles = {
-      "--token-file", "--admin-token-file",        "--tls-cert",
-      "--tls-key",    "--tls-key-passphrase-file", "--tls-ca",
-      "--dictionary", "--jwt-secret-file",         "--minio-credentials"};
   std::vector<std::string> values = option.results();
-  if (kFiles.contains(option.get_name())) {
+  if (admin::HasTrait(option.get_single_name(), admin::Setting::kFile)) {
     std::error_code ignored;  // a working directory that is gone
     for (std::string& value : values) value = fs::absolute(value, ignored).lexically_normal();
   }
@@ -210,7 +206,7 @@ void AddContext(CLI::App& app, Command* chosen) {
   for (CLI::Option* option : flags->settings) {
     option->required(false)->envname("");
     // Accept an empty value, because it removes the setting from the context.
-    if (internal::IsProtection(absl::StrReplaceAll(option->get_single_name(), {{"-", "_"}})))
+    if (admin::HasTrait(option->get_single_name(), admin::Setting::kNotEmpty))
       option->get_validator(0)->active(false);
   }
   CLI::Option* name =

@@ -13,10 +13,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "grid/admin/settings/node_flags.h"
 #include "grid/admin/settings/suggestion.h"
 #include "grid/base/escape.h"
 #include "grid/base/host_url.h"
-#include "grid/node/options/manager_options.h"
 #include "grid/version.h"
 
 namespace grid::admin {
@@ -30,7 +30,7 @@ const CLI::App& Chosen(const CLI::App& app) {
 
 struct Swallowed {
   std::string why;  // empty: there is none
-  bool is_protection = false;
+  bool is_security = false;
 };
 
 // Finds a flag that has taken the next flag as its value, as when a shell variable is unset.
@@ -45,7 +45,7 @@ Swallowed SwallowedFlag(const CLI::App& command, std::span<const char* const> ar
       }
       return {absl::StrCat(option->get_name(), " has taken the flag ", flag,
                            " as its value; its own value is missing"),
-              internal::IsProtection(absl::StrReplaceAll(flag.substr(2), {{"-", "_"}}))};
+              HasTrait(flag.substr(2), Setting::kSecurity)};
     }
   }
   return {};
@@ -195,7 +195,7 @@ ParseResult ParseArguments(CLI::App& app, int argc, const char* const* argv) {
     return ParseResult::Refuse(app.get_name(), std::move(why));
   }
   const Swallowed slip = SwallowedFlag(Chosen(app), {argv, argv + argc});
-  if (slip.is_protection) return ParseResult::Refuse(app.get_name(), slip.why);
+  if (slip.is_security) return ParseResult::Refuse(app.get_name(), slip.why);
   if (!slip.why.empty()) PrintError(app.get_name(), "warning: " + slip.why);
   return ParseResult::Go();
 }

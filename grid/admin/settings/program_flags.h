@@ -49,10 +49,6 @@ enum class OwnFlags { kWrite, kCheckOnly };  // what becomes of ProgramOptions::
 // If the result says to exit, standard error has the reason.
 ParseResult ParseFlags(const SettingsSource& source, OwnFlags own, ParsedFlags* flags);
 
-// The type of each flag for the admin port, the log and the limits, which NodeOptionTable lacks.
-enum class FlagType { kText, kTexts, kCount, kSize, kDuration };
-std::map<std::string, FlagType> AdminAndLimitFlags();
-
 // The settings of `source->first`, whose log writes to `sink`. Logs the warnings of the parsing.
 Settings SettingsOf(const std::shared_ptr<const SettingsSource>& source,
                     std::shared_ptr<LogSink> sink);

@@ -94,10 +94,7 @@ Settings ReadSettings(int argc, char** argv, ProgramOptions program) {
 
 int Settings::Finish(const absl::Status& status) const {
   if (status.ok()) return 0;
-  std::string message = absl::StrReplaceAll(admin::NameFlags(status).message(),
-                                            {{"AdminOptions::address", "--admin"},
-                                             {"AdminOptions::token_file", "--admin-token-file"},
-                                             {"AdminOptions::otlp", "--otlp"}});
+  std::string message(admin::NameFlags(status).message());
   if (source != nullptr && source->first.node.start_timeout.count() > 0) {  // set by the flag
     absl::StrReplaceAll({{"NodeOptions::start_timeout", "--start-timeout"}}, &message);
   }

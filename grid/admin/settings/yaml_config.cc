@@ -4,7 +4,7 @@
 
 #include <algorithm>
 #include <array>
-#include <initializer_list>
+#include <functional>
 #include <map>
 #include <string_view>
 #include <utility>
@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "grid/admin/settings/node_flags.h"
 #include "grid/admin/settings/suggestion.h"
 #include "grid/admin/settings/yaml_scan.h"
 #include "grid/admin/settings/yaml_text.h"
@@ -38,45 +39,50 @@ std::vector<std::string> NamesOf(const Flags& flags) {
   return names;
 }
 
-// Whether `text` has one of the `stems` outside of its comments.
-bool Mentions(const std::string& text, std::initializer_list<const char*> stems) {
-  const std::string lower = absl::AsciiStrToLower(absl::StrReplaceAll(text, {{"_", "-"}}));
-  for (const absl::string_view line : absl::StrSplit(lower, '\n')) {
-    for (const char* stem : stems) {
-      if (line.find(stem) < line.find('#')) return true;
-    }
+// Whether `text` has `stem` outside of its comments.
+bool Mentions(const std::string& text, std::string_view stem) {
+  for (const absl::string_view line : absl::StrSplit(text, '\n')) {
+    if (line.find(stem) < line.find('#')) return true;
   }
   return false;
 }
 
-// Faults after the first document are tolerated for the sake of files of version 1, unless the node
-// would then run without a security setting.
-bool MentionsSecurity(const std::string& text) {
-  return Mentions(text, {"token", "tls", "mutual", "insecure:", "access-", "-rules", "jwt-",
-                         "client-tok", "operator-tok", "minio-cred", "plugins"});
+std::string Lower(const std::string& text) {
+  return absl::AsciiStrToLower(absl::StrReplaceAll(text, {{"_", "-"}, {"\"", ""}, {"'", ""}}));
 }
 
-// Whether the wrong one of two values for `key` could open the node to strangers.
-bool GuardsTheNode(const std::string& key) {
-  return MentionsSecurity(key) || key == "insecure" || key == "listen" || key == "admin" ||
-         key == "http-calls" || key.starts_with("allow-") || key == "admin-host" ||
-         key.ends_with("-ca") || key.ends_with("-cert");
+// Finds misspelled security settings, and those among a program's own flags.
+bool ResemblesSecurity(const std::string& text) {
+  return std::ranges::any_of(
+      std::array{"token", "tls", "mutual", "access-", "-rules", "jwt-", "client-tok",
+                 "operator-tok", "minio-cred", "plugins", "http-calls"},
+      std::bind_front(Mentions, Lower(text)));
+}
+
+// Whether a security setting is a key in `written`, at any depth, or a protection is named at all. Faults
+// after the first document are otherwise tolerated, for the sake of files of version 1.
+bool HasSecuritySetting(const std::string& written) {
+  const std::string text = Lower(written);
+  for (const absl::string_view entry : absl::StrSplit(text, absl::ByAnyChar("\n,{["))) {
+    const size_t end = entry.find_first_of(":=");
+    const std::string key(absl::StripAsciiWhitespace(entry.substr(0, end)));
+    if (end != entry.npos && HasTrait(NormalKey(key), Setting::kSecurity)) return true;
+  }
+  return std::ranges::any_of(DefaultSettings(), [&](const Setting& setting) {
+    return setting.Has(Setting::kNotEmpty) && Mentions(text, setting.flag + 2);
+  });
+}
+
+// Whether the wrong one of two values for `key` could open the node to strangers, or join it to them.
+bool MustBeUnambiguous(const std::string& key) {
+  return HasTrait(key, Setting::kSecurity | Setting::kOnce) || ResemblesSecurity(key) ||
+         key.starts_with("allow-") || key.ends_with("-ca") || key.ends_with("-cert");
 }
 
 // Whether `later` omits a value of `earlier`. Repeated lists are merged, so that value would still apply.
 bool Withdraws(const std::vector<std::string>& later, const std::vector<std::string>& earlier) {
   return !std::ranges::all_of(
       earlier, [&](const std::string& value) { return std::ranges::contains(later, value); });
-}
-
-// Whether a security setting is named anywhere in `root`, such as below a heading.
-bool HidesSecurity(const YAML::Node& root) {
-  const std::vector<YAML::Node> scalars = ScalarsOf(root);
-  return std::any_of(scalars.begin(), scalars.end(), [](const YAML::Node& node) {
-    return node.Scalar() == "insecure" ||
-           Mentions(node.Scalar(), {"mutual-tls", "access-rules", "token-file", "jwt-secret-file",
-                                    "tls-ca", "tls-cert", "tls-key", "minio-credentials"});
-  });
 }
 
 // Why `option` would refuse `value`; empty if it would not.
@@ -110,7 +116,7 @@ class Reader {
   absl::StatusOr<std::vector<CLI::ConfigItem>> Read() {
     const absl::StatusOr<std::vector<YAML::Node>> documents = file_.Parse();
     if (!documents.ok()) return documents.status();
-    if (MentionsSecurity(file_.skipped())) {
+    if (ResemblesSecurity(file_.skipped()) || HasSecuritySetting(file_.skipped())) {
       return absl::InvalidArgumentError(
           absl::StrCat(file_.warnings().back(), ", but it has a security setting"));
     }
@@ -125,14 +131,16 @@ class Reader {
   absl::Status ReadDocument(const YAML::Node& root) {
     if (!root.IsMap()) {
       const absl::Status error = file_.Wrong(root, "not a map of flags to values");
-      return HidesSecurity(root) ? error : file_.Tolerate(root, error, "this document");
+      return HasSecuritySetting(YAML::Dump(root)) ? error
+                                                  : file_.Tolerate(root, error, "this document");
     }
     for (const auto& entry : root) {
       absl::Status added = Add(entry.first, entry.second);
       if (added.ok()) continue;
-      if (absl::IsAlreadyExists(added) || MentionsSecurity(entry.first.Scalar() + ":"))
+      if (absl::IsAlreadyExists(added) || ResemblesSecurity(entry.first.Scalar()) ||
+          HasSecuritySetting(YAML::Dump(entry.first) + ":"))
         return added;
-      if (HidesSecurity(entry.second)) {
+      if (HasSecuritySetting(YAML::Dump(entry.second))) {
         return absl::InvalidArgumentError(
             absl::StrCat(added.message(), "; it has a security setting below it"));
       }
@@ -162,7 +170,7 @@ class Reader {
     if (item == items_.end()) {
       item = items_.insert(item, CLI::ConfigItem());
       item->name = *key;
-    } else if (GuardsTheNode(*key) && Withdraws(*values, item->inputs)) {
+    } else if (MustBeUnambiguous(*key) && Withdraws(*values, item->inputs)) {
       return absl::AlreadyExistsError(
           file_.Wrong(at, *key + " is listed twice, with different values").message());
     } else {

@@ -281,20 +281,8 @@ absl::Status TidyClusterOptions(NodeOptions* options) {
   }
   options->voters.clear();
   for (auto& [name, written] : voters) options->voters.push_back(std::move(written));
-  const std::pair<const char*, int> limits[] = {{"max_names", options->max_names},
-                                                {"max_watches", options->max_watches},
-                                                {"max_operations", options->max_operations},
-                                                {"max_sessions", options->max_sessions},
-                                                {"max_processes", options->max_processes}};
-  for (const auto& [name, limit] : limits) {
-    if (limit >= 1) continue;
-    return absl::InvalidArgumentError(absl::StrCat("NodeOptions::", name, ": must be at least 1"));
-  }
-  if (options->max_answer_bytes < 1024)
-    return absl::InvalidArgumentError("NodeOptions::max_answer_bytes: must be at least 1 KiB");
-  if (options->gossip_fan_out < 1 || options->gossip_fan_out > 32) {
-    return absl::InvalidArgumentError("NodeOptions::gossip_fan_out: must be 1 to 32");
-  }
+  if (absl::Status ranges = CheckRanges(SettingsOf(*options), "NodeOptions::"); !ranges.ok())
+    return ranges;
   for (const std::string& key : options->may_differ) {
     if (key == "directory" || key == "token" || key == "certificate" || key == "rules" ||
         key == "state" || key.starts_with('/'))
@@ -413,44 +401,6 @@ absl::StatusOr<ManagerOptions> MakeManagerOptions(const NodeOptions& options) {
     return absl::InvalidArgumentError("NodeOptions::without client: allowed only for a member");
   }
   return made;
-}
-
-bool IsProtection(std::string_view option) {
-  constexpr std::string_view kProtections[] = {
-      "token",           "token_file",   "client_token_file", "operator_token_file",
-      "jwt_secret_file", "jwt_audience", "minio_credentials", "tls_cert",
-      "tls_key",         "tls_ca",       "mutual_tls",        "access_rules",
-      "etcd_ca",         "consul_ca"};
-  return std::ranges::count(kProtections, option) > 0;
-}
-
-absl::Status InNodeOptions(const absl::Status& status) {
-  return {
-      status.code(),
-      absl::StrReplaceAll(status.message(),
-                          {{"TlsOptions::certificate_file", "NodeOptions::tls_cert"},
-                           {"TlsOptions::key_file", "NodeOptions::tls_key"},
-                           {"TlsOptions::ca_file", "NodeOptions::tls_ca"},
-                           {"key_passphrase", "NodeOptions::tls_key_passphrase_file"},
-                           {"EtcdOptions::certificate_file", "NodeOptions::etcd_cert"},
-                           {"EtcdOptions::key_file", "NodeOptions::etcd_key"},
-                           {"EtcdOptions::ca_file", "NodeOptions::etcd_ca"},
-                           {"EtcdOptions::key_passphrase", "NodeOptions::etcd_key_passphrase_file"},
-                           {"GossipMembershipOptions::lost", "NodeOptions::gossip_lost"},
-                           {"GossipMembershipOptions::silent", "NodeOptions::gossip_silent"},
-                           {"ManagerOptions::allowed_origins", "NodeOptions::allowed_origins"},
-                           {"ManagerOptions::client_authenticator and operator_authenticator",
-                            "NodeOptions::client_token_file and NodeOptions::operator_token_file"},
-                           {"ManagerOptions::token or tls.require_client_certificate",
-                            "NodeOptions::token_file or NodeOptions::mutual_tls"},
-                           {"ManagerOptions::token, or", "NodeOptions::token_file, or"},
-                           {"ManagerOptions::insecure", "NodeOptions::manager.insecure"},
-                           {"ManagerOptions::local", "NodeOptions::local"},
-                           {"ManagerOptions::cluster", "NodeOptions::cluster"},
-                           {"ManagerOptions::route", "NodeOptions::route"},
-                           {"ManagerOptions::io_threads", "NodeOptions::io_threads"},
-                           {"ManagerOptions::worker_threads", "NodeOptions::workers"},
-                           {"ManagerOptions::dictionaries", "NodeOptions::dictionaries"}})};
 }
 
 }  // namespace internal

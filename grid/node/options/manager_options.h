@@ -6,11 +6,10 @@
 
 #include <cstdint>
 #include <string>
-#include <string_view>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "grid/node_options.h"
+#include "grid/node/options/node_settings.h"
 
 namespace grid::internal {
 
@@ -33,15 +32,6 @@ absl::Status Tidy(NodeOptions* options);
 
 // kInvalidArgument names the option that is wrong. The token file is read now and when it changes.
 absl::StatusOr<ManagerOptions> MakeManagerOptions(const NodeOptions& options);
-
-// Whether an empty value would switch a protection off, as after a script has passed an unset variable.
-// `option`: a name of NodeOptionTable, or "token".
-bool IsProtection(std::string_view option);
-inline constexpr char kEmptyProtection[] =
-    "is empty, which would switch it off; give it a value, or leave it out";
-
-// A status of the Manager or of a directory, with the names of options replaced by the Node's.
-absl::Status InNodeOptions(const absl::Status& status);
 
 }  // namespace grid::internal
 

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "grid/base/text_file.h"
 #include "grid/base/watched_file.h"
+#include "grid/node/options/node_settings.h"
 #include "grid/runtime/manager/manager_core.h"
 #include "grid/transport/beast_network.h"
 
@@ -46,32 +47,13 @@ std::shared_ptr<WatchedText> WatchUntilRestart(const std::string& path,
 }  // namespace
 
 void ResolveNodeFiles(NodeOptions& options) {
-  TlsFiles& tls = options.manager.tls;
-  for (std::string* path : {&options.token_file,
-                            &options.client_token_file,
-                            &options.operator_token_file,
-                            &options.jwt_secret_file,
-                            &options.access_rules,
-                            &options.minio_credentials,
-                            &options.tls_cert,
-                            &options.tls_key,
-                            &options.tls_ca,
-                            &options.tls_key_passphrase_file,
-                            &options.etcd_cert,
-                            &options.etcd_key,
-                            &options.etcd_ca,
-                            &options.etcd_key_passphrase_file,
-                            &options.etcd_password_file,
-                            &options.consul_cert,
-                            &options.consul_key,
-                            &options.consul_ca,
-                            &options.consul_token_file,
-                            &options.kubernetes_account,
-                            &tls.certificate_file,
-                            &tls.key_file,
-                            &tls.ca_file}) {
-    *path = AbsolutePath(*path);
+  for (const Setting& setting : SettingsOf(options)) {
+    std::string* const* const path = std::get_if<std::string*>(&setting.field);
+    if (path != nullptr && setting.Has(Setting::kFile)) **path = AbsolutePath(**path);
   }
+  TlsFiles& tls = options.manager.tls;
+  for (std::string* path : {&tls.certificate_file, &tls.key_file, &tls.ca_file})
+    *path = AbsolutePath(*path);
 }
 
 void WatchNodeFiles(const NodeOptions& options, Manager& manager, EtcdOptions& etcd) {

@@ -1,20 +1,20 @@
 // The options of a Client or a Node. They are those of gridnode, and its parser reads the file of `config`.
 #include "grid/python/native/services.h"
 
+#include <algorithm>
 #include <functional>
-#include <map>
 #include <utility>
 #include <variant>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "grid/admin/settings/node_flags.h"
 #include "grid/admin/settings/program_flags.h"
-#include "grid/node/options/manager_options.h"
 
 namespace grid::python {
 namespace {
 
-using admin::FlagType;
+using admin::Setting;
 using Setter = std::function<void(NodeOptions&)>;
 
 template <typename Value, typename Owner>
@@ -40,21 +40,29 @@ Setter FindSetter(const std::string& name, PyObject* value) {
   return nullptr;
 }
 
+template <typename... Value>
+bool HasType(const Setting& setting) {
+  return (std::holds_alternative<Value*>(setting.field) || ...);
+}
+
 // The value as a command line has it.
-std::vector<std::string> WordsOf(FlagType type, const std::string& name, PyObject* value) {
-  if (type == FlagType::kDuration) {
+std::vector<std::string> WordsOf(const Setting& setting, PyObject* value) {
+  const std::string& name = setting.name;
+  if (HasType<std::chrono::milliseconds>(setting)) {
     Period time{};
     Read(value, name, time);
     return {absl::StrCat(time.count(), "ms")};
   }
-  if (type == FlagType::kCount || (type == FlagType::kSize && !PyUnicode_Check(value))) {
+  if (HasType<int, uint32_t, uint64_t>(setting) &&
+      !(setting.Has(Setting::kBytes) && PyUnicode_Check(value))) {
     Expect(PyLong_Check(value) && !PyBool_Check(value), value, name, "an int");
     const int64_t number = PyLong_AsLongLong(value);
     Expect(number >= 0, value, name, "0 to 2**63 - 1", PyExc_ValueError);
     return {absl::StrCat(number)};
   }
   std::vector<std::string> words;
-  type == FlagType::kTexts ? Read(value, name, words) : Read(value, name, words.emplace_back());
+  HasType<std::vector<std::string>>(setting) ? Read(value, name, words)
+                                             : Read(value, name, words.emplace_back());
   return words;
 }
 
@@ -69,11 +77,11 @@ void CheckServices(const NodeSettings& settings) {
 }  // namespace
 
 NodeSettings ReadOptions(PyObject* given, std::shared_ptr<LogSink> log) {
-  static const auto& flags = *new auto([] {
-    std::map<std::string, FlagType> all = admin::AdminAndLimitFlags();
-    for (const char* flag : {"--config", "--state", "--plugins"}) all[flag] = FlagType::kText;
-    return all;
-  }());
+  std::string state, plugins;  // only this parsing writes them
+  std::vector<Setting> rows = admin::DefaultSettings();
+  rows.push_back({Setting::kAdmin, "--config", Setting::Field(), "", {Setting::kNotEmpty}});
+  rows.push_back({Setting::kAdmin, "--state", &state, ""});
+  rows.push_back({Setting::kAdmin, "--plugins", &plugins, ""});
   // Without a name, the parser prints nothing.
   const auto source = std::make_shared<admin::SettingsSource>();
   source->arguments = {""};
@@ -83,25 +91,23 @@ NodeSettings ReadOptions(PyObject* given, std::shared_ptr<LogSink> log) {
   for (Py_ssize_t position = 0; PyDict_Next(given, &position, &key, &value) != 0;) {
     std::string name;
     Read(key, "option", name);
-    if ((internal::IsProtection(name) || name == "config") && PyUnicode_Check(value) &&
-        PyUnicode_GetLength(value) == 0)
-      Raise(PyExc_ValueError, name + " " + internal::kEmptyProtection);
+    const auto row = std::ranges::find(rows, name, &Setting::name);
+    const bool protects = name == "token" || (row != rows.end() && row->Has(Setting::kNotEmpty));
+    if (protects && PyUnicode_Check(value) && PyUnicode_GetLength(value) == 0)
+      Raise(PyExc_ValueError, name + " " + admin::kEmptyProtection);
     if (Setter setter = FindSetter(name, value)) {
       setters.push_back(std::move(setter));
       continue;
     }
-    const auto flag = flags.find("--" + absl::StrReplaceAll(name, {{"_", "-"}}));
-    if (flag == flags.end()) Raise(PyExc_TypeError, "there is no option " + name);
-    names.emplace_back(flag->first, name);
-    for (const std::string& word : WordsOf(flag->second, name, value))
-      source->arguments.insert(source->arguments.end(), {flag->first, word});
+    if (row == rows.end()) Raise(PyExc_TypeError, "there is no option " + name);
+    names.emplace_back(row->flag, name);
+    for (const std::string& word : WordsOf(*row, value))
+      source->arguments.insert(source->arguments.end(), {row->flag, word});
   }
   const Setter set_all = [setters](NodeOptions& options) {
     for (const Setter& set : setters) set(options);
   };
   set_all(source->program.defaults);
-  // Only this parsing writes the two values.
-  std::string state, plugins;
   source->program.flags = {{"--state", &state}, {"--plugins", &plugins}};
   std::optional<NodeOptions> unchecked;
   source->overrides = [&](NodeOptions& options) {

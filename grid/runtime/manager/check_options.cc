@@ -7,8 +7,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "grid/base/host_url.h"
-#include "grid/mux/mux_table.h"
 #include "grid/runtime/manager/handshake.h"
+#include "grid/runtime/manager/setting.h"
 #include "handlers/internal/build_flags.h"
 #include "serialization/extensions.h"
 #include "serialization/zstd_codec.h"
@@ -96,34 +96,18 @@ absl::Status CheckOptions(const ManagerOptions& options) {
   if (options.poll_budget.count() < 0 || options.poll_budget > std::chrono::milliseconds(1)) {
     return OutOfRange("poll_budget", "0 to 1 ms");
   }
-  const Limits& limits = options.limits;
-  if (limits.max_worker_threads < 1 || limits.max_worker_threads > 32768) {
-    return OutOfRange("limits.max_worker_threads", "1 to 32768");
-  }
-  if (limits.max_message_bytes < 1024)
-    return OutOfRange("limits.max_message_bytes", "1024 or more");
-  if (limits.max_message_bytes > UINT32_MAX) {
-    return OutOfRange("limits.max_message_bytes", "at most 4 GiB");
-  }
-  if (limits.max_payload_bytes < 1024) {
-    return OutOfRange("limits.max_payload_bytes", "1024 or more");
-  }
-  if (limits.max_reassemblies < 1) return OutOfRange("limits.max_reassemblies", "at least 1");
+  Limits limits = options.limits;
+  if (absl::Status ranges = CheckRanges(SettingsOf(limits), "ManagerOptions::limits.");
+      !ranges.ok())
+    return ranges;
+  if (limits.resets_per_second < 1 || limits.resets_per_second > 1'000'000'000)
+    return OutOfRange("limits.resets_per_second", "1 to 1000000000");
   const uint32_t fragment = options.extensions.fragment_bytes;
   if (fragment != 0 && (fragment < kMinFragmentBytes || fragment > 16u << 20)) {
     return OutOfRange("extensions.fragment_bytes", "0, or 1 KiB to 16 MiB");
   }
   if (options.extensions.zstd_level > static_cast<uint32_t>(ZstdCodec::kMaxLevel)) {
     return OutOfRange("extensions.zstd_level", "0 to 12");
-  }
-  if (limits.max_inflight < 1 || limits.max_inflight >= 1u << MuxTable::kIndexBits) {
-    return OutOfRange("limits.max_inflight", "1 to 1048575");
-  }
-  for (const auto& [name, value] : {std::pair("max_resets", limits.max_resets),
-                                    std::pair("resets_per_second", limits.resets_per_second)}) {
-    if (value < 1 || value > 1'000'000'000) {
-      return OutOfRange(absl::StrCat("limits.", name), "1 to 1000000000");
-    }
   }
   const Timeouts& timeouts = options.timeouts;
   for (const auto& [name, value] :
