@@ -15,8 +15,8 @@
 
 namespace grid::internal {
 
-// What a JSON string means for a field of bytes, or for a grid::Json. kText also accepts the other
-// forms that gridctl prints by default.
+// The two dialects. kBase64 is the canonical one. kText is for people, and gridctl's default: bytes are text
+// or the document that they hold, 64-bit integers have no quotes, and any key of a map may be an object's.
 enum class BytesAs { kBase64, kText };
 
 // Whether the types refer only to each other, and each has the parts that its kind needs.
@@ -26,7 +26,11 @@ absl::StatusOr<Buffer> JsonToMessagePack(const boost::json::value& value,
                                          std::span<const ValueType> types, BytesAs bytes_as);
 
 // A part of `payload` that does not match its type is converted as that of a kAny.
-absl::StatusOr<std::string> MessagePackToJson(BytesView payload, std::span<const ValueType> types);
+absl::StatusOr<std::string> MessagePackToJson(BytesView payload, std::span<const ValueType> types,
+                                              BytesAs bytes_as = BytesAs::kBase64);
+
+// Makes integers of the whole numbers in `value`, because Boost.JSON prints the double 1 as 1E0.
+void ShowWholeNumbers(boost::json::value& value);
 
 // The most levels of a MessagePack value, in either direction.
 inline constexpr int kMaxValueDepth = 128;

@@ -4,7 +4,10 @@
 #include <charconv>
 #include <cmath>
 #include <optional>
+#include <set>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
@@ -15,6 +18,7 @@
 #include "grid/json/json_parser.h"
 #include "grid/json/messagepack_json.h"
 #include "serialization/internal/big_endian.h"
+#include "serialization/internal/read_json.h"
 
 namespace grid::internal {
 namespace {
@@ -34,11 +38,12 @@ void AppendJsonEscape(char byte, std::string* out) {
 // Each function reads one value and appends its JSON. It returns false if the bytes are malformed.
 class JsonPrinter {
  public:
-  JsonPrinter(BytesView payload, std::span<const ValueType> types) : in_(payload), types_(types) {}
+  JsonPrinter(BytesView payload, std::span<const ValueType> types, BytesAs bytes_as)
+      : in_(payload), types_(types), as_text_(bytes_as == BytesAs::kText) {}
 
   absl::StatusOr<std::string> PrintRoot() {
     out_.reserve(in_.remaining());  // enough for one long string
-    if (Print(types_.front(), 0)) return std::move(out_);
+    if (Print(types_.empty() ? any_ : types_.front(), 0)) return std::move(out_);
     return absl::InvalidArgumentError(
         absl::StrCat("the value is not MessagePack, or is nested deeper than ", kMaxValueDepth));
   }
@@ -58,6 +63,11 @@ class JsonPrinter {
     return index < type.parts.size() ? types_[type.parts[index]] : any_;
   }
 
+  const ValueType& Field(const ValueType& type, std::string_view name) const {
+    return Part(type,
+                static_cast<size_t>(std::ranges::find(type.fields, name) - type.fields.begin()));
+  }
+
   bool Print(const ValueType& type, int depth) {
     if (depth == kMaxValueDepth || in_.remaining() == 0) return false;
     if (in_.ReadNil()) return out_ += "null", true;
@@ -68,7 +78,8 @@ class JsonPrinter {
     BytesView bytes;
     if (const std::optional<std::string> integer = ReadInteger()) {
       // Many readers of JSON keep numbers as doubles, which have only 53 bits.
-      const bool wide = (type.kind == Kind::kInt || type.kind == Kind::kUint) && type.size > 4;
+      const bool wide =
+          !as_text_ && (type.kind == Kind::kInt || type.kind == Kind::kUint) && type.size > 4;
       return absl::StrAppend(&out_, wide ? "\"" : "", *integer, wide ? "\"" : ""), true;
     }
     if (Try([&](auto& in) { return in.ReadStr(&text); })) return PrintBytes(text, type, true), true;
@@ -81,7 +92,7 @@ class JsonPrinter {
       return PrintArray(count, type, depth + 1);
     }
     if (Try([&](auto& in) { return in.ReadMapHeader(&count); })) {
-      return PrintMap(count, type, depth + 1);
+      return as_text_ ? PrintMapAsText(count, type, depth + 1) : PrintMap(count, type, depth + 1);
     }
     return PrintFloat() || PrintExtension();
   }
@@ -104,6 +115,11 @@ class JsonPrinter {
     if ((*at != kFloat32 && *at != kFloat64) || in_.Skip() != MsgpackError::kOk) return false;
     const double number = *at == kFloat32 ? std::bit_cast<float>(LoadBig<uint32_t>(at + 1))
                                           : std::bit_cast<double>(LoadBig<uint64_t>(at + 1));
+    if (as_text_) {
+      out_ += std::isfinite(number) ? boost::json::serialize(boost::json::value(number))
+                                    : absl::StrCat("\"", number, "\"");
+      return true;
+    }
     if (std::isnan(number)) return out_ += "\"NaN\"", true;
     if (std::isinf(number)) return out_ += number > 0 ? "\"Infinity\"" : "\"-Infinity\"", true;
     // Parsers read -0 as an integer, which has no sign.
@@ -123,18 +139,27 @@ class JsonPrinter {
   }
 
   bool PrintExtension() {
-    WireTime time;
-    if (Try([&](auto& in) { return ReadTime(in, &time); })) {
-      const absl::Time at =
-          absl::FromUnixSeconds(time.seconds) + absl::Nanoseconds(time.nanoseconds);
-      const std::string text = absl::FormatTime("%E4Y-%m-%dT%H:%M:%E*SZ", at, absl::UTCTimeZone());
-      return absl::StrAppend(&out_, "\"", text, "\""), true;
+    WireTime wire;
+    std::string time;
+    if (MsgpackReader peek = in_; ReadTime(peek, &wire) == MsgpackError::kOk) {
+      time = absl::FormatTime(
+          as_text_ ? "\"%E4Y-%m-%dT%H:%M:%E9SZ\"" : "\"%E4Y-%m-%dT%H:%M:%E*SZ\"",
+          absl::FromUnixSeconds(wire.seconds) + absl::Nanoseconds(wire.nanoseconds),
+          absl::UTCTimeZone());
     }
     int8_t number = 0;
     BytesView bytes;
     if (in_.ReadExt(&number, &bytes) != MsgpackError::kOk) return false;
-    absl::StrAppend(&out_, "{\"extension\":", int{number},
-                    ",\"base64\":", ToBase64Json(AsText(bytes)), "}");
+    if (as_text_) {
+      absl::StrAppend(&out_, "{\"extension\":", int{number}, ",\"bytes\":");
+      PrintBytesAsText(AsText(bytes), any_, /*is_str=*/true);
+      absl::StrAppend(&out_, time.empty() ? "" : ",\"time\":", time, "}");
+    } else if (time.empty()) {
+      absl::StrAppend(&out_, "{\"extension\":", int{number},
+                      ",\"base64\":", ToBase64Json(AsText(bytes)), "}");
+    } else {
+      out_ += time;
+    }
     return true;
   }
 
@@ -150,12 +175,28 @@ class JsonPrinter {
   }
 
   void PrintBytes(std::string_view bytes, const ValueType& type, bool is_str) {
+    if (as_text_) return PrintBytesAsText(bytes, type, is_str);
     if (type.kind == Kind::kJson) {
       const absl::StatusOr<boost::json::value> document = ParseJson(bytes, kMaxValueDepth);
       if (document.ok()) return void(out_ += boost::json::serialize(*document));
     }
     if (type.kind == Kind::kBytes) return void(out_ += ToBase64Json(bytes));
     if ((is_str || type.kind == Kind::kString) && IsUtf8(bytes)) return PrintString(bytes);
+    absl::StrAppend(&out_, "{\"base64\":", ToBase64Json(bytes), "}");
+  }
+
+  void PrintBytesAsText(std::string_view bytes, const ValueType& type, bool is_str) {
+    // Nest a document, as grid::Json and MinIO send it, unless that would convert back to other bytes.
+    if (!is_str && (bytes.starts_with('{') || bytes.starts_with('['))) {
+      JsonDocument document = ReadJson(bytes);
+      const bool exact = type.kind != Kind::kAny && type.kind != Kind::kJson;
+      if (exact) ShowWholeNumbers(document.value);
+      const std::string text = boost::json::serialize(document.value);
+      if (!document.error && (!exact || (text == bytes && !bytes.starts_with("{\"base64\":"))))
+        return void(out_ += text);
+    }
+    if (IsUtf8(bytes)) return PrintString(bytes);
+    if (type.kind == Kind::kAny) return PrintString(absl::CHexEscape(Piece(bytes)));
     absl::StrAppend(&out_, "{\"base64\":", ToBase64Json(bytes), "}");
   }
 
@@ -204,11 +245,39 @@ class JsonPrinter {
       const std::string name = ReadKey().value_or("");
       PrintString(name);
       out_ += ':';
-      const auto field = std::find(type.fields.begin(), type.fields.end(), name);
-      const auto index = static_cast<size_t>(field - type.fields.begin());
-      if (!Print(type.kind == Kind::kStruct ? Part(type, index) : item, depth)) return false;
+      if (!Print(type.kind == Kind::kStruct ? Field(type, name) : item, depth)) return false;
     }
     return out_ += '}', true;
+  }
+
+  // An object whose keys are the JSON of those that are no text; pairs if that would not convert back.
+  bool PrintMapAsText(uint32_t count, const ValueType& type, int depth) {
+    const bool typed = type.kind == Kind::kMap || type.kind == Kind::kMultimap;
+    const ValueType& key = typed ? Part(type, 0) : any_;
+    const ValueType& item = typed ? Part(type, 1) : any_;
+    std::string before = std::move(out_);
+    std::vector<std::pair<std::string, std::string>> entries;
+    std::set<std::string> names;
+    bool as_pairs = key.kind == Kind::kOptional;
+    for (uint32_t i = 0; i < count; ++i) {
+      std::string_view field;
+      if (MsgpackReader peek = in_; peek.ReadStr(&field) != MsgpackError::kOk) field = {};
+      out_.clear();
+      if (!Print(key, depth)) return false;
+      const std::string name = std::exchange(out_, {});
+      as_pairs = as_pairs || (type.kind == Kind::kMultimap && !names.insert(name).second) ||
+                 ((key.kind == Kind::kString || key.kind == Kind::kBytes) && name[0] != '"');
+      if (!Print(type.kind == Kind::kStruct ? Field(type, field) : item, depth)) return false;
+      entries.emplace_back(name, std::move(out_));
+    }
+    out_ = std::move(before) + (as_pairs ? '[' : '{');
+    for (const char* comma = ""; const auto& [name, value] : entries) {
+      absl::StrAppend(&out_, std::exchange(comma, ","), as_pairs ? "[" : "");
+      as_pairs || name[0] == '"' ? void(out_ += name) : PrintString(name);
+      absl::StrAppend(&out_, as_pairs ? "," : ":", value, as_pairs ? "]" : "");
+    }
+    out_ += as_pairs ? ']' : '}';
+    return true;
   }
 
   bool PrintPairs(uint32_t count, const ValueType& key, const ValueType& item, int depth) {
@@ -225,6 +294,7 @@ class JsonPrinter {
 
   MsgpackReader in_;
   const std::span<const ValueType> types_;
+  const bool as_text_;
   const ValueType any_;
   std::string out_;
 };
@@ -235,8 +305,24 @@ std::string ToBase64Json(std::string_view bytes) {
   return absl::StrCat("\"", absl::Base64Escape(Piece(bytes)), "\"");
 }
 
-absl::StatusOr<std::string> MessagePackToJson(BytesView payload, std::span<const ValueType> types) {
-  return JsonPrinter(payload, types).PrintRoot();
+absl::StatusOr<std::string> MessagePackToJson(BytesView payload, std::span<const ValueType> types,
+                                              BytesAs bytes_as) {
+  return JsonPrinter(payload, types, bytes_as).PrintRoot();
+}
+
+void ShowWholeNumbers(boost::json::value& value) {
+  constexpr double kExact = 1LL << 53;
+  if (value.is_double()) {
+    const double number = value.get_double();
+    if (std::trunc(number) == number && std::abs(number) <= kExact &&
+        !(number == 0 && std::signbit(number))) {
+      value = static_cast<int64_t>(number);
+    }
+  } else if (value.is_array()) {
+    for (boost::json::value& element : value.get_array()) ShowWholeNumbers(element);
+  } else if (value.is_object()) {
+    for (auto& entry : value.get_object()) ShowWholeNumbers(entry.value());
+  }
 }
 
 }  // namespace grid::internal

@@ -1,13 +1,13 @@
 // AnyMessage: a MessagePack value of whatever shape, as the JSON that says the same: for programs
 // that send and show messages without knowing their types.
 //
-//   constexpr MessageType<std::optional<AnyMessage>, std::optional<AnyMessage>>
-//   type{"counter.add"}; AnyMessage::FromText(R"({"by": 2})");   // a map
+//   AnyMessage::FromText(R"({"by": 2})");   // a map
 //   AnyMessage::FromText("hello");          // a string: it is no JSON
 //
 // Nil is std::nullopt at the top, and null below it. What JSON does not have is shown as text: of
 // bytes, UTF-8 or C's escapes; of a key that is no string, its JSON; an extension as {"extension",
-// "bytes"}; numbers that are not finite as "nan", "inf" and "-inf". An extension that is a time also has "time", and bytes that are a JSON object or array are that value. Values; any thread.
+// "bytes"}; numbers that are not finite as "nan", "inf" and "-inf". An extension that is a time also has
+// "time", and bytes that are a JSON object or array are that value. Values; any thread.
 #ifndef GRID_TOOLS_COMMON_ANY_MESSAGE_H_
 #define GRID_TOOLS_COMMON_ANY_MESSAGE_H_
 
@@ -20,6 +20,7 @@
 #include <string_view>
 
 #include "handlers/internal/schema.h"
+#include "serialization/buffer.h"
 
 namespace grid::tools {
 
@@ -36,55 +37,14 @@ struct AnyMessage {
   // For msgpack::packer; see serialization/messagepack.h.
   template <typename Packer>
   void msgpack_pack(Packer& packer) const {
-    Pack(packer, value);
+    const Buffer packed = Packed();
+    packer.pack_bin_body(packed.text().data(), static_cast<uint32_t>(packed.size()));  // as it is
   }
   void msgpack_unpack(const msgpack::object& object);
 
  private:
-  template <typename Packer>
-  static void PackText(Packer& packer, std::string_view text) {
-    packer.pack_str(static_cast<uint32_t>(text.size()));
-    packer.pack_str_body(text.data(), static_cast<uint32_t>(text.size()));
-  }
-  template <typename Packer>
-  static void Pack(Packer& packer, const boost::json::value& value);
+  Buffer Packed() const;
 };
-
-template <typename Packer>
-void AnyMessage::Pack(Packer& packer, const boost::json::value& value) {
-  using boost::json::kind;
-  switch (value.kind()) {
-    case kind::null:
-      packer.pack_nil();
-      break;
-    case kind::bool_:
-      value.get_bool() ? packer.pack_true() : packer.pack_false();
-      break;
-    case kind::int64:
-      packer.pack_int64(value.get_int64());
-      break;
-    case kind::uint64:
-      packer.pack_uint64(value.get_uint64());
-      break;
-    case kind::double_:
-      packer.pack_double(value.get_double());
-      break;
-    case kind::string:
-      PackText(packer, {value.get_string().data(), value.get_string().size()});
-      break;
-    case kind::array:
-      packer.pack_array(static_cast<uint32_t>(value.get_array().size()));
-      for (const auto& element : value.get_array()) Pack(packer, element);
-      break;
-    case kind::object:
-      packer.pack_map(static_cast<uint32_t>(value.get_object().size()));
-      for (const auto& entry : value.get_object()) {
-        PackText(packer, {entry.key().data(), entry.key().size()});
-        Pack(packer, entry.value());
-      }
-      break;
-  }
-}
 
 // To be shown: null where there is no message, and a whole number without a fraction, whatever its
 // type.
