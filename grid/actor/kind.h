@@ -185,6 +185,9 @@ struct Kind {
   // The time from the start of an isolated actor's process until OnStart has ended; 1 ms to 49 days.
   // The process is then killed, and the start fails with kDeadlineExceeded. Other actors have no limit.
   std::chrono::milliseconds start_timeout = internal::kDefaultStartTimeout;
+  // Declares that its actors keep nothing that outlives them, as caches do. As subscribers they are then
+  // live: publishers don't wait for one that has gone with its member (grid/docs/topics.md).
+  bool stateless = false;
 
   // kInvalidArgument names the field.
   absl::Status Check() const;

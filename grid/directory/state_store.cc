@@ -6,7 +6,6 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/cord.h"
 #include "absl/strings/numbers.h"
-#include "grid/directory/internal/load_probe.h"
 #include "grid/directory/internal/state_record.h"
 
 namespace grid {
@@ -34,11 +33,6 @@ class MemoryStateStore final : public internal::RecordStore {
 };
 
 }  // namespace
-
-void StateStore::BeginLoad(Name name, uint64_t epoch, Completion<Loaded> completion) {
-  internal::LoadProbe::OnLoad(epoch);
-  StartLoad(std::move(name), epoch, std::move(completion));
-}
 
 void StateStore::StartErase(Name name, uint64_t, Completion<absl::Status> completion) {
   completion.Post(

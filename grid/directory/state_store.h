@@ -52,7 +52,7 @@ class StateStore {
   // epochs are fenced off from then on.
   template <typename Token = asio::use_awaitable_t<>>
   auto Load(Name name, uint64_t epoch, Token&& token = Token()) {
-    return internal::Initiate<Token, Loaded>(token, &StateStore::BeginLoad, this, std::move(name),
+    return internal::Initiate<Token, Loaded>(token, &StateStore::StartLoad, this, std::move(name),
                                              epoch);
   }
   // Completes with OK once the state is stored. It then survives this process, if the store is
@@ -74,9 +74,6 @@ class StateStore {
   virtual void StartSave(Name name, uint64_t epoch, std::string state,
                          Completion<absl::Status> completion) = 0;
   virtual void StartErase(Name name, uint64_t epoch, Completion<absl::Status> completion);
-
- private:
-  void BeginLoad(Name name, uint64_t epoch, Completion<Loaded> completion);
 };
 
 // Returns `status` with the epoch that has fenced its caller off. A StateStore of your own should

@@ -46,6 +46,8 @@ class IoStrand final : public boost::asio::execution_context::service {
   // Declares that only this thread runs the io_context, now and then, as in the test kit. So this
   // thread must not wait for it, even between two runs.
   void DriveByThisThread() {
+    // Write only once, because the threads of blocking handlers read these members.
+    if (DrivenByThisThread()) return;
     AssumeOneThread();
     driver_.store(std::this_thread::get_id(), std::memory_order_relaxed);
   }

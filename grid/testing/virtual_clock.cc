@@ -19,11 +19,6 @@
 namespace grid::testing {
 namespace {
 
-// Declares the driver only once, because that writes what the threads of blocking handlers read.
-void DriveHere(asio::io_context& io) {
-  if (IoStrand& strand = IoStrand::Of(io); !strand.DrivenByThisThread()) strand.DriveByThisThread();
-}
-
 using std::chrono::hours;
 using std::chrono::seconds;
 
@@ -176,7 +171,7 @@ void VirtualClock::MoveTo(TimePoint at) {
 size_t VirtualClock::pending() const { return state_->alarms.size(); }
 
 size_t Drain(asio::io_context& io) {
-  DriveHere(io);
+  IoStrand::Of(io).DriveByThisThread();
   // poll_one() stops an io_context that is out of work, and a stopped one runs nothing.
   io.restart();
   size_t total = 0;
@@ -190,7 +185,7 @@ size_t Drain(asio::io_context& io) {
 
 bool RunUntil(asio::io_context& io, VirtualClock& clock, absl::FunctionRef<bool()> predicate,
               Duration limit, Random* interleave) {
-  DriveHere(io);
+  IoStrand::Of(io).DriveByThisThread();
   const grid::internal::DrivenClock driven(clock);
   const TimePoint end = clock.Now() + std::min(limit, TimePoint::max() - clock.Now());
   // Fired from inside the io_context: to the code under test that is its I/O thread.

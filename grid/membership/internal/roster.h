@@ -177,7 +177,8 @@ class Roster {
 
  private:
   Known* FindOrAdd(const std::string& name);  // null: max_members
-  // Returns the member as SetOthers has listed it, until gossip meets it or finds that it serves none.
+  // Returns the directory's entry of the member (SetOthers). Returns null once gossip has the member's own
+  // record, or has found that the member does not gossip.
   const Member* FindOther(const Known& known) const;
   MemberState StateOf(const Known& known) const;
   void SetStanding(Known& known, Fact fact, uint64_t message);

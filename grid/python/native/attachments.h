@@ -60,7 +60,7 @@ struct Lent {
   LoanHandle loan;
 };
 
-// A payload, or a pair of it and its attachment. That is the handle of a copy, or a Lent.
+// A payload with an optional attachment. The attachment is either a copy or a lent buffer.
 struct Body {
   bool has_attachment() const { return copy != nullptr || lent.has_value(); }
   // `user` is the operation that the result is for.

@@ -18,41 +18,29 @@ using std::chrono::seconds;
 constexpr MessageType<int> kStale{"each_member.stale"};
 constexpr int kLeaves = 3, kClient = 4;
 
-enum class State { kNone, kLoaded, kStopHook };
-
 class Cache final : public Actor {
  public:
-  Cache(State state, StateStore& store, bool subscribes)
-      : state_(state), store_(store), subscribes_(subscribes) {
+  explicit Cache(bool subscribes) : subscribes_(subscribes) {
     On(kStale, [](const int&, ActorContext&) { return absl::OkStatus(); });
-    if (state == State::kStopHook)
-      BeforeStop([](ActorContext&) { return asio::awaitable<absl::Status>(); });
   }
   asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
-    absl::Status status;
-    if (subscribes_) status = co_await context.Subscribe("stale");
-    if (state_ != State::kLoaded) co_return status;
-    const StateStore::Loaded loaded = co_await store_.Load(context.name(), context.epoch());
-    co_return loaded.status();
+    if (!subscribes_) co_return absl::OkStatus();
+    co_return co_await context.Subscribe("stale");
   }
 
  private:
-  const State state_;
-  StateStore& store_;
   const bool subscribes_;
 };
 
 // Returns the code of a publication that follows the stop or the crash of a member.
-absl::StatusCode AfterAMemberHasGone(State state, bool subscribes, bool crashes) {
-  const std::shared_ptr<StateStore> store = MakeMemoryStateStore();
+absl::StatusCode AfterAMemberHasGone(bool stateless, bool subscribes, bool crashes) {
   const auto kinds = [&] {
     KindTable table;
-    const auto make = [&](const StartArguments&) {
-      return std::make_unique<Cache>(state, *store, subscribes);
-    };
+    const auto make = [&](const StartArguments&) { return std::make_unique<Cache>(subscribes); };
     EXPECT_EQ(table.Add({.path = *Path::Parse(subscribes ? "app/cache" : "stale/cache"),
                          .factory = make,
-                         .activation = Activation::EachMember()}),
+                         .activation = Activation::EachMember(),
+                         .stateless = stateless}),
               absl::OkStatus());
     return table;
   };
@@ -86,19 +74,17 @@ absl::StatusCode AfterAMemberHasGone(State state, bool subscribes, bool crashes)
 TEST(EachMemberSubscribersTest, ActorWithoutStateLeavesWithItsMember) {
   for (const bool subscribes : {false, true}) {
     for (const bool crashes : {false, true}) {
-      EXPECT_EQ(AfterAMemberHasGone(State::kNone, subscribes, crashes), absl::StatusCode::kOk)
+      EXPECT_EQ(AfterAMemberHasGone(/*stateless=*/true, subscribes, crashes), absl::StatusCode::kOk)
           << "subscribes: " << subscribes << ", crashes: " << crashes;
     }
   }
 }
 
-TEST(EachMemberSubscribersTest, ActorWithStateStaysAReceiver) {
-  for (const State state : {State::kLoaded, State::kStopHook}) {
-    for (const bool subscribes : {false, true}) {
-      EXPECT_EQ(AfterAMemberHasGone(state, subscribes, /*crashes=*/false),
-                absl::StatusCode::kUnavailable)
-          << "state: " << static_cast<int>(state) << ", subscribes: " << subscribes;
-    }
+TEST(EachMemberSubscribersTest, ActorStaysAReceiverByDefault) {
+  for (const bool subscribes : {false, true}) {
+    EXPECT_EQ(AfterAMemberHasGone(/*stateless=*/false, subscribes, /*crashes=*/false),
+              absl::StatusCode::kUnavailable)
+        << "subscribes: " << subscribes;
   }
 }
 

@@ -17,7 +17,8 @@ namespace {
 
 thread_local uint64_t calling_hook = 0;
 
-// Work that a hook has started may keep this executor. It is the plain strand while no hook runs.
+// Runs functions on the actor's strand, and marks them as part of its hook while that runs. Later ones get
+// no mark, because work that the hook has started may outlive it.
 class MarkingExecutor {
  public:
   MarkingExecutor(asio::any_io_executor strand, std::weak_ptr<ActorCell> cell)

@@ -45,7 +45,8 @@ struct IsolatedProcessesOptions {
   // The program to run, which needs the hook and the same kinds.
   std::string program = "/proc/self/exe";
   // Time for OnStop and the end of the actor's system, before the process is killed. An actor with a
-  // stop hook gets its ActorOptions::stop_timeout in addition. The process's exit then gets this again.
+  // stop hook gets its ActorOptions::stop_timeout in addition. Once the actor has stopped, the process
+  // has this time again to exit.
   std::chrono::milliseconds stop{5'000};
 
   size_t max_processes = 100;                  // beyond it starts fail, kResourceExhausted

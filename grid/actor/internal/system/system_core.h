@@ -157,8 +157,6 @@ class SystemCore final : public ActorHost, public std::enable_shared_from_this<S
   void OnReclaimed(const std::shared_ptr<Resident>& resident, absl::StatusOr<Registration>& again);
   void StartOnce(const Name& name, ActorFactory factory, const ActorOptions& options,
                  Completion<absl::StatusOr<ActorHandle>> completion);
-  // Sets kStateless for an actor that has started without loading a state, unless it has a stop hook.
-  void MarkStateless(const std::shared_ptr<Resident>& actor);
   void LiftEpochs(uint64_t fence, Completion<absl::Status> completion);
   void Release(const std::shared_ptr<Resident>& resident, const absl::Status& why);
   void OnEnded(const std::shared_ptr<Resident>& resident, const absl::Status& why);

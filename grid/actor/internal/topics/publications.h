@@ -121,7 +121,7 @@ class Publications {
   // The first unaddressed publication is in all its queues, or fails.
   void OnAddressed();
   void RefuseNext(absl::Status why);
-  // `item` has finished, and is in no queue. It is addressed again, before any later publication.
+  // Addresses `item` again, before any later publication. It must have finished, and be in no queue.
   void Return(const TopicItemPtr& item);
   // These fail publications that are in no queue yet. False: `item` is not among those.
   bool Withdraw(const TopicItemPtr& item, const absl::Status& why);

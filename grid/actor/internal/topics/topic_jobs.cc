@@ -108,6 +108,7 @@ void PublisherCore::ReturnUnreceivedJobs(Publications::Finished& finished) {
 
 bool PublisherCore::TakeBack(TopicItem& job) {
   for (const auto& [key, subscriber] : subscribers_) {
+    if (job.queues == 0) break;
     SubscriberQueue& queue = subscriber->queue;
     for (size_t i = queue.size(); job.queues > 0 && i-- > 0;) {
       if (queue[i].item != &job) continue;
