@@ -4,7 +4,7 @@
 //   auto admin = grid::Admin::Start(manager, {.address = "127.0.0.1:9100"});
 //   if (!admin.ok()) return admin.status();
 //
-// Link grid::admin. grid/docs/admin.md describes the pages, and grid/settings.h adds flags and YAML.
+// Link grid::admin. grid/docs/operating.md describes the pages, and grid/settings.h adds flags and YAML.
 #ifndef GRID_GRID_ADMIN_H_
 #define GRID_GRID_ADMIN_H_
 

@@ -54,7 +54,7 @@ struct CoreAccess {
 };
 }  // namespace internal
 
-// True when, by the protocol's rule (grid/docs/protocol.md, "Who dials"), `local` dials `remote`.
+// True when, by the protocol's rule (grid/docs/internals/protocol.md, "Who dials"), `local` dials `remote`.
 bool ShouldDial(std::string_view local, std::string_view remote);
 
 class Manager final : public Registrar {
@@ -99,7 +99,7 @@ class Manager final : public Registrar {
   void StopAsync(absl::AnyInvocable<void()> stopped);
 
   // Lets running handlers finish, then stops. New calls of peers are refused with kUnavailable,
-  // rejected, so they may be retried elsewhere; `goaway` peers (grid/docs/protocol.md) are told,
+  // rejected, so they may be retried elsewhere; `goaway` peers (grid/docs/internals/protocol.md) are told,
   // and make none. Running handlers are told (RequestContext::draining). Once they have finished,
   // or after `limit` (0 to 49 days), everything stops as with StopAsync, which calls `stopped`. The
   // drain does not wait for our own calls, which go on meanwhile. Connections are still made, unless a

@@ -27,7 +27,7 @@ class Authenticator;
 class Network;
 
 // Limits of a manager. Reaching one is reported by a status that names it, and counted; see
-// grid/docs/limits.md.
+// grid/docs/reference/limits.md.
 struct Limits {
   // One WebSocket message; with fragments off, also one payload with its header. A larger one is
   // refused when sent, and ends the connection when received.
@@ -91,7 +91,7 @@ struct Limits {
   bool automatic = true;
 };
 
-// All durations that the protocol and the library use (grid/docs/protocol.md says which are the
+// All durations that the protocol and the library use (grid/docs/internals/protocol.md says which are the
 // protocol's).
 struct Timeouts {
   std::chrono::milliseconds request{60'000};  // where a request gives none
@@ -109,7 +109,7 @@ struct Timeouts {
 };
 
 // What we offer beyond version 1 of the protocol; used with peers that offer it too
-// (grid/docs/protocol.md, "Extensions").
+// (grid/docs/internals/protocol.md, "Extensions").
 struct ExtensionOptions {
   // Streams are limited by windows in bytes as well as in messages, which each end chooses for what
   // it receives (StreamWindow); the capacities of the two ends need not match. Credit is given in
@@ -291,7 +291,7 @@ struct ManagerOptions {
   // or the server asks it to stay.
   std::optional<bool> move_on_drain = {};
   // For a server: whether its drain asks the connected clients to stay until it ends, because the server
-  // keeps state for them (grid/docs/caller-state.md). A client's own move_on_drain takes precedence.
+  // keeps state for them (grid/docs/replication.md). A client's own move_on_drain takes precedence.
   // Not set: it asks if the program has called WatchPeers, and the server has no drain delay.
   std::optional<bool> keep_clients_on_drain = {};
 

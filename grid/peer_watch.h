@@ -15,7 +15,7 @@
 // of that connection starts. kDisconnected does not wait for handlers, so they may run after it.
 //
 // Key a caller's state by its instance, not by its name: after kRestarted, the earlier process may
-// still be alive. grid/docs/caller-state.md has a whole lock server.
+// still be alive. grid/docs/replication.md has a whole lock server.
 #ifndef GRID_GRID_PEER_WATCH_H_
 #define GRID_GRID_PEER_WATCH_H_
 

@@ -89,7 +89,7 @@ class QuorumStream {
   //
   // With Rest::kFinish the other targets go on without the handle, until the stream's deadline. Without
   // one they get Timeouts::request. If many uploads leave the same target behind, some are
-  // cancelled (grid/docs/limits.md).
+  // cancelled (grid/docs/reference/limits.md).
   template <typename Token = asio::use_awaitable_t<>>
   auto Finish(Token&& token = Token()) {
     return internal::InitiateChecked<Token, Responses>(
@@ -114,7 +114,7 @@ class QuorumStream {
 
   // Call this before you wait for the `release` of the attachments of the first `messages` writes, also
   // after Finish. A target that still uses one of them after a quorum has released all is dropped as
-  // a straggler, in the time that grid/docs/limits.md gives. It does not wait. An upload without a write
+  // a straggler, in the time that grid/docs/reference/limits.md gives. It does not wait. An upload without a write
   // for one to two Timeouts::request does this by itself.
   void Reclaim(size_t messages = SIZE_MAX) { internal::ReclaimFromUpload(upload_, messages); }
 

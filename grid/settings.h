@@ -8,7 +8,7 @@
 //     return settings.Finish(grid::Serve(node, settings));
 //   }
 //
-// Link grid::admin, built with CLI11 and yaml-cpp. grid/docs/admin.md has more.
+// Link grid::admin, built with CLI11 and yaml-cpp. grid/docs/operating.md has more.
 #ifndef GRID_GRID_SETTINGS_H_
 #define GRID_GRID_SETTINGS_H_
 

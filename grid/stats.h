@@ -14,7 +14,7 @@
 
 namespace grid {
 
-// The states of a connection (grid/docs/architecture.md, "State machines", describes them).
+// The states of a connection (grid/docs/internals/architecture.md, "State machines", describes them).
 enum class ConnectionState { kUnconnected, kConnecting, kConnected, kConnectionError, kShutdown };
 // "unconnected", "connecting", …
 std::string_view ConnectionStateName(ConnectionState state);

@@ -1,5 +1,5 @@
 // Compression: whether the payloads of a handler or a call are compressed. Takes effect where both
-// ends offer the extension `zstd` (grid/docs/protocol.md, "Zstd").
+// ends offer the extension `zstd` (grid/docs/internals/protocol.md, "Zstd").
 //
 // Off by default. Never enable it for payloads that hold a secret (a token, a key, personal data)
 // beside text that an attacker can choose. The compressed length depends on the contents, so an

@@ -23,7 +23,7 @@ struct OfLibrary {};
 }  // namespace internal
 
 // 1 to 65535; 0 is never valid. The library reserves kFirstOwn to kLastOwn. Ids above 255 can be
-// called where both ends offer the extension `handlers16` (grid/docs/protocol.md). Version 1 peers
+// called where both ends offer the extension `handlers16` (grid/docs/internals/protocol.md). Version 1 peers
 // written in Go know 1 to 79 only.
 class HandlerId {
  public:

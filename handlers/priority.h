@@ -8,7 +8,7 @@
 namespace grid {
 
 // Applies to all messages of a request or stream, in both directions. Takes effect where both ends
-// offer the extension `fragments` (grid/docs/protocol.md, "Fragments"); otherwise messages leave in
+// offer the extension `fragments` (grid/docs/internals/protocol.md, "Fragments"); otherwise messages leave in
 // the order in which they were queued. Low priorities never starve. The values are the protocol's.
 enum class Priority : uint8_t {
   kDefault = 0,  // the handler's priority for answers, otherwise kNormal

@@ -7,7 +7,7 @@
 //
 // It is the same on the wire as T, so one end can use it alone. It can be a request, a response or a
 // stream's message, also inside WithAttachment, but not a field. A decoded value equals a T that was
-// decoded afresh. grid/docs/serialization.md lists the types that keep their memory.
+// decoded afresh. grid/docs/interfaces.md lists the types that keep their memory.
 //
 // Move-only. Any thread, one at a time. The destructor leaves the value to its own thread, which keeps
 // at most kMaxIdle values of each T, with kMaxIdleBytes in total.
@@ -45,7 +45,7 @@ constexpr bool CheckReusable() {
   } else {
     static_assert(KeepsMemory<T> && &Codec<T>::Decode == &MessagePackCodec<T>::Decode,
                   "grid::Reused needs the default codec and a type that \"Reuse of values\" in "
-                  "grid/docs/serialization.md lists");
+                  "grid/docs/interfaces.md lists");
   }
   return true;
 }

@@ -230,7 +230,7 @@ class Stream {
 
   // True, at either end, once the host that serves the stream has begun to drain (Manager::Drain).
   // The stream goes on until that host closes the connection, and should end before. The caller's
-  // end learns of it only where both ends offer the extension `goaway` (grid/docs/protocol.md).
+  // end learns of it only where both ends offer the extension `goaway` (grid/docs/internals/protocol.md).
   bool draining() const { return backend_ != nullptr && backend_->draining(); }
   // Runs `callback` once when the drain begins, on the connection's I/O thread (do not block
   // there), or inside OnDrain if it has begun. The callback is dropped when the stream ends first.

@@ -7,7 +7,7 @@
 namespace grid {
 
 // Each end chooses the window for what it receives, and tells the other end. Takes effect where
-// both ends offer the extension `credits` (grid/docs/protocol.md, "Credits"). A message may be sent
+// both ends offer the extension `credits` (grid/docs/internals/protocol.md, "Credits"). A message may be sent
 // while there is room for one message and one byte, so one larger than the window passes too.
 struct StreamWindow {
   // The initial window in messages, at least 1. It grows in proportion to the window in bytes.

@@ -1,6 +1,6 @@
 // Views of bytes, and the difference between "no payload" and "an empty payload".
 //
-// The wire protocol tells nil and empty payloads apart (grid/docs/protocol.md, PayloadIsZero), so a
+// The wire protocol tells nil and empty payloads apart (grid/docs/internals/protocol.md, PayloadIsZero), so a
 // BytesView does too: a view whose data() is null is nil; a view of length zero with any other
 // data() is empty.
 //

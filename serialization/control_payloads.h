@@ -1,5 +1,5 @@
 // Payloads of the connection-level messages: ConnectRequest, ConnectResponse, PingMessage,
-// PongMessage, MuxConnectError (grid/docs/protocol.md). Times are written in Go's form.
+// PongMessage, MuxConnectError (grid/docs/internals/protocol.md). Times are written in Go's form.
 //
 // Each is a MessagePack map with string keys. Encoding appends to a Buffer; decoding skips unknown
 // keys (with bounded depth), leaves missing fields at their defaults, accepts any order, and

@@ -1,5 +1,5 @@
 // Error details: the payloads of an absl::Status as they travel in an extension block
-// (grid/docs/protocol.md, "Status"): a MessagePack map of type URL to bytes.
+// (grid/docs/internals/protocol.md, "Status"): a MessagePack map of type URL to bytes.
 //
 // Payloads whose URL begins with "grid/" are the library's own notes about a failure, such as its
 // delivery class. They are never sent, and never accepted from a peer. Pure functions, any thread.

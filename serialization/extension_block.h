@@ -1,5 +1,5 @@
 // ExtensionBlock: the part of a message between its array and its trailers when the Extended flag
-// is set (grid/docs/protocol.md, "Extensions"). A MessagePack map with small integer keys, of at
+// is set (grid/docs/internals/protocol.md, "Extensions"). A MessagePack map with small integer keys, of at
 // most 255 bytes besides a tracestate, large metadata and error details.
 //
 // Pure functions and plain data, any thread; nothing is allocated.

@@ -1,4 +1,4 @@
-// Extensions: the optional features beyond version 1 (grid/docs/protocol.md, "Extensions"). Each
+// Extensions: the optional features beyond version 1 (grid/docs/internals/protocol.md, "Extensions"). Each
 // end announces its own in the Connect exchange, and uses those that both have.
 #ifndef GRID_SERIALIZATION_EXTENSIONS_H_
 #define GRID_SERIALIZATION_EXTENSIONS_H_

@@ -1,4 +1,4 @@
-// Merged: several messages in one (grid/docs/protocol.md, "Merging").
+// Merged: several messages in one (grid/docs/internals/protocol.md, "Merging").
 //
 // Layout: a message array with Op Merged, Seq = n, no flags and an empty payload, followed by
 // n x MessagePack bin, each a whole message with its own trailers.

@@ -1,4 +1,4 @@
-// The wire message: a 7-element MessagePack array and its trailers (grid/docs/protocol.md).
+// The wire message: a 7-element MessagePack array and its trailers (grid/docs/internals/protocol.md).
 //
 // Encoding writes into the caller's bytes; decoding reads in place. Neither allocates. Pure
 // functions, any thread.

@@ -13,7 +13,7 @@
 //
 // With C++26's reflection, an aggregate needs no macro, and is sent as MSGPACK_DEFINE_MAP of all its fields.
 //
-// grid/docs/serialization.md lists all types and encodings. A field of another type is a compile
+// grid/docs/interfaces.md lists all types and encodings. A field of another type is a compile
 // error where its class is defined. Include this header, or that of a typed handler, before the
 // definition.
 //

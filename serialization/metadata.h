@@ -1,5 +1,5 @@
 // Metadata: keys and values that a request or a response carries besides its payload; and
-// MetadataView, a view of their bytes on the wire (grid/docs/protocol.md, "Meta").
+// MetadataView, a view of their bytes on the wire (grid/docs/internals/protocol.md, "Meta").
 //
 //   Metadata tags;
 //   absl::Status added = tags.Add("tenant", "blue");    // kInvalidArgument: a limit

@@ -1,5 +1,5 @@
 // Split: a fragment whose payload comes last, so that it can be written from where it is and read
-// into its final place (grid/docs/protocol.md, "Bulk").
+// into its final place (grid/docs/internals/protocol.md, "Bulk").
 //
 //   | array: Op Split, Seq = checksum of the tail, Payload = the fragment without payload | tail |
 //

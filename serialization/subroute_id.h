@@ -1,4 +1,4 @@
-// Subroute ids: the 32 bytes that name a handler on a static subroute (grid/docs/protocol.md).
+// Subroute ids: the 32 bytes that name a handler on a static subroute (grid/docs/internals/protocol.md).
 //
 // sha256 of the subroute string, with bytes 0 and 1 replaced by the handler ID, low byte first. The
 // hash is computed once per Subroute handle; making the id for a handler is a copy.

@@ -16,7 +16,7 @@
 namespace grid {
 
 // The states of a member. Which of them occur depends on the membership source
-// (grid/docs/cluster-internals.md, "Membership").
+// (grid/docs/internals/cluster-internals.md, "Membership").
 //
 //   joining --> up <--> suspect --> down
 //               up <--> leaving --> down, also by way of suspect

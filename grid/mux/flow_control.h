@@ -1,5 +1,5 @@
 // SendWindow and ReceiveWindow: the two ends of flow control in one direction of a stream, in
-// messages and in bytes of payload (grid/docs/protocol.md, "Credits").
+// messages and in bytes of payload (grid/docs/internals/protocol.md, "Credits").
 //
 //   sender                                  receiver
 //   SendWindow                              ReceiveWindow

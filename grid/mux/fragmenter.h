@@ -1,4 +1,4 @@
-// Fragmenter: cuts one large message into fragments on demand (grid/docs/protocol.md, "Fragments").
+// Fragmenter: cuts one large message into fragments on demand (grid/docs/internals/protocol.md, "Fragments").
 //
 // Holds the payload itself, and encodes a fragment only when its turn has come: what waits is
 // neither copied nor read before. Belongs to one lane of an OutputQueue.

@@ -50,7 +50,7 @@ class LinkRate {
   TimePoint measured_at_;
 };
 
-// SplitSize: how many bytes the next Split may carry (grid/docs/protocol.md, "Bulk").
+// SplitSize: how many bytes the next Split may carry (grid/docs/internals/protocol.md, "Bulk").
 //
 // Larger fragments need fewer system calls, but a small message may have to wait for a whole one.
 // So a fragment is as large as the connection carries in kOnTheWire. A state machine that belongs to

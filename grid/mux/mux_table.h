@@ -3,7 +3,7 @@
 // A mux id is (generation << kIndexBits | index): the index finds the slot, the generation tells
 // whether it is still the same mux. Generations begin at a random point per connection, because a
 // version 1 peer may deliver an answer to a request of the previous connection on this one
-// (grid/docs/protocol.md, "Version 1 peers"). Slots never move and are reused; nothing is allocated
+// (grid/docs/internals/protocol.md, "Version 1 peers"). Slots never move and are reused; nothing is allocated
 // once warm.
 #ifndef GRID_GRID_MUX_MUX_TABLE_H_
 #define GRID_GRID_MUX_MUX_TABLE_H_

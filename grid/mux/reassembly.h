@@ -1,5 +1,5 @@
 // Reassembly: collects payloads that come in fragments, one at a time for each direction of a mux,
-// until they are whole (grid/docs/protocol.md, "Fragments").
+// until they are whole (grid/docs/internals/protocol.md, "Fragments").
 //
 // Memory is taken from a pool within its budget, and grows with the bytes that have come. An announced
 // size only makes it grow in larger steps. Belongs to one session; not thread-safe.

@@ -1,7 +1,7 @@
 // Session: one end of one established connection, as a state machine without I/O.
 //
 // Messages in (OnMessage), batches of messages out (StartWrite / FinishWrite), the time as an
-// argument. It keeps calls, streams, credits, keep-alive and merging as in grid/docs/protocol.md,
+// argument. It keeps calls, streams, credits, keep-alive and merging as in grid/docs/internals/protocol.md,
 // knows no thread, no socket and no clock, and allocates nothing per message once warm. It reports
 // outcomes through the callbacks of session_host.h, after its own state is final, so they may call
 // it again.

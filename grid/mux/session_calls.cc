@@ -297,7 +297,7 @@ void Session::OnMuxConnectError(const Message& message) {
     counters_.Count(Drop::kBadControlPayload);
     error.error = "refused by the peer without a readable reason";
   }
-  // The only text of version 1 stable enough to be told apart (grid/docs/protocol.md, "Version 1
+  // The only text of version 1 stable enough to be told apart (grid/docs/internals/protocol.md, "Version 1
   // peers").
   const bool unknown = absl::StartsWith(error.error, "Invalid Handler");
   if (unknown) error.error += "; check the peer's call of Register";

@@ -1,6 +1,6 @@
 // StreamMux: the state of one stream at one end; plain data that Session works on.
 //
-// Numbers and credits, per direction (grid/docs/protocol.md, "Streams"):
+// Numbers and credits, per direction (grid/docs/internals/protocol.md, "Streams"):
 //
 //   caller                                     handler
 //   ConnectMux 0                 ----------->  next expected: 1

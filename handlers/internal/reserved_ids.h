@@ -1,5 +1,5 @@
 // The ids of all handlers that the library and its programs serve themselves. They are part of the
-// protocol (grid/docs/protocol.md), so an id never changes its meaning.
+// protocol (grid/docs/internals/protocol.md), so an id never changes its meaning.
 #ifndef GRID_HANDLERS_INTERNAL_RESERVED_IDS_H_
 #define GRID_HANDLERS_INTERNAL_RESERVED_IDS_H_
 

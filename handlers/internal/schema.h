@@ -1,5 +1,5 @@
 // Schema: describes the payloads of one C++ type, for callers that don't have that type.
-// schema_of.h derives it, handler 250 sends it (grid/docs/protocol.md, "Schemas"), and grid/json/
+// schema_of.h derives it, handler 250 sends it (grid/docs/internals/protocol.md, "Schemas"), and grid/json/
 // converts JSON by it. Plain values.
 #ifndef GRID_HANDLERS_INTERNAL_SCHEMA_H_
 #define GRID_HANDLERS_INTERNAL_SCHEMA_H_

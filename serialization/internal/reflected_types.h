@@ -126,7 +126,7 @@ consteval std::string WhyNotSendable(std::meta::info type) {
   }
   return "has the type " + Quoted(type) +
          ", which can't be sent: include serialization/common_types.h, specialise grid::SentAs, or "
-         "use a type that grid/docs/serialization.md lists";
+         "use a type that grid/docs/interfaces.md lists";
 }
 
 }  // namespace grid::internal

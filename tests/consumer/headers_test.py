@@ -43,7 +43,7 @@ class InstalledHeadersTest(unittest.TestCase):
 
     def test_the_list_has_only_documented_headers_and_their_includes(self) -> None:
         path = r"(?:grid|handlers|serialization)/[\w/]+\.h"
-        pending = re.findall(path, (ROOT / "grid/docs/headers.md").read_text())
+        pending = re.findall(path, (ROOT / "grid/docs/reference/headers.md").read_text())
         reached = set()
         while pending:
             if (header := pending.pop()) not in reached:

@@ -358,7 +358,7 @@ def test_mistakes_in_a_class_are_named(member):
 
 def test_the_examples_of_the_manual():
     address = free_address()
-    interface, service, caller = (blocks("grid/docs/python-classes.md", fence, address)
+    interface, service, caller = (blocks("grid/docs/python.md", fence, address)
                                   for fence in ("interface", "service", "caller"))
     with script(interface + service):
         with grid.Node(members=[address], start_timeout=LIMIT) as node:

@@ -34,7 +34,7 @@ def test_the_examples_of_a_page(page):
 
 def test_the_pipeline_of_the_manual(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:
     address = free_address()
-    plugin, member, feeder = (blocks("grid/docs/python-actors.md", fence, address)
+    plugin, member, feeder = (blocks("grid/docs/python.md", fence, address)
                               for fence in ("plugin", "member", "feeder"))
     assert (plugin + member + feeder).count("\n") < 50
     (tmp_path / "code/shop").mkdir(parents=True)
@@ -52,7 +52,7 @@ def test_the_pipeline_of_the_manual(tmp_path: pathlib.Path, monkeypatch: pytest.
 
 def test_the_store_of_the_manual():
     pytest.importorskip("numpy")
-    shelf, trainer = (blocks("grid/docs/python-arrays.md", fence, "") for fence in ("shelf", "trainer"))
+    shelf, trainer = (blocks("grid/docs/python.md", fence, "") for fence in ("shelf", "trainer"))
     assert (shelf + trainer).count("\n") < 40
     addresses = [free_address() for _ in range(4)]
     with contextlib.ExitStack() as stack:

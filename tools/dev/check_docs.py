@@ -40,7 +40,7 @@ SCRIPT_FOLDERS = {"tools", "tests", ".ci"}
 FOREIGN_FOLDERS = {"absl", "boost", "google", "gtest", "gmock", "openssl", "sys"}
 CPP_SUFFIXES = (".h", ".cc", ".proto")
 PRODUCT_FOLDERS = ("grid/", "handlers/", "serialization/", "tools/gridctl/", "tools/gridnode/")
-TROUBLESHOOTING_PAGE = "grid/docs/troubleshooting.md"
+TROUBLESHOOTING_PAGE = "grid/docs/reference/troubleshooting.md"
 KIT_HEADER = re.compile(r"grid/testing/(\w+)\.h")
 
 FENCE = re.compile(r"\s*(`{3,})([^`]*)")

@@ -1,4 +1,4 @@
-// A lock server that releases the locks of a caller that has gone. grid/docs/caller-state.md has the
+// A lock server that releases the locks of a caller that has gone. grid/docs/replication.md has the
 // rules that it follows.
 #ifndef GRID_TOOLS_EXAMPLES_LOCK_SERVER_H_
 #define GRID_TOOLS_EXAMPLES_LOCK_SERVER_H_

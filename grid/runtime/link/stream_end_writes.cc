@@ -10,7 +10,7 @@
 namespace grid {
 namespace {
 
-// Version 1 can't carry a nil stream message (grid/docs/protocol.md, "Version 1 peers").
+// Version 1 can't carry a nil stream message (grid/docs/internals/protocol.md, "Version 1 peers").
 PayloadRef NotNil(PayloadRef payload) {
   return IsNil(payload.view()) ? PayloadRef(EmptyBytes()) : payload;
 }

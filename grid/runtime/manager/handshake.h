@@ -1,4 +1,4 @@
-// The Connect exchange (grid/docs/protocol.md, "Connect"): the messages, and the checks of the
+// The Connect exchange (grid/docs/internals/protocol.md, "Connect"): the messages, and the checks of the
 // acceptor. Pure functions.
 #ifndef GRID_GRID_RUNTIME_MANAGER_HANDSHAKE_H_
 #define GRID_GRID_RUNTIME_MANAGER_HANDSHAKE_H_

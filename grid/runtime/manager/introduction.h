@@ -1,4 +1,4 @@
-// The extension `identity` (grid/docs/protocol.md): what the two ends of a handshake state about
+// The extension `identity` (grid/docs/internals/protocol.md): what the two ends of a handshake state about
 // themselves under the key Node, and what a cluster adds to the checks of a Manager.
 #ifndef GRID_GRID_RUNTIME_MANAGER_INTRODUCTION_H_
 #define GRID_GRID_RUNTIME_MANAGER_INTRODUCTION_H_

@@ -19,9 +19,9 @@ using ::testing::HasSubstr;
 std::vector<std::string> Commands() {
   std::vector<std::string> scripts;
   std::set<std::string> pages = {"README.md"};
-  for (const auto& file : std::filesystem::directory_iterator(SourcePath("grid/docs"))) {
+  for (const auto& file : std::filesystem::recursive_directory_iterator(SourcePath("grid/docs"))) {
     if (file.path().extension() == ".md")
-      pages.insert("grid/docs/" + file.path().filename().string());
+      pages.insert("grid/docs" / file.path().lexically_relative(SourcePath("grid/docs")));
   }
   for (const std::string& page : pages) {
     for (const docs::Block& block : docs::Blocks(docs::ReadSource(page))) {
@@ -116,7 +116,7 @@ TEST(ManualPrograms, OptionsAreThoseOfTheHelp) {
   std::set<std::string> known = options(help);
   known.erase("--help");
   known.erase("--warm-up");  // for measurements only
-  EXPECT_EQ(options(docs::ReadSource("grid/docs/programs.md")), known);
+  EXPECT_EQ(options(docs::ReadSource("grid/docs/reference/programs.md")), known);
 }
 
 }  // namespace

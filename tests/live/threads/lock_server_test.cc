@@ -1,4 +1,4 @@
-// The lock server of grid/docs/caller-state.md.
+// The lock server of grid/docs/replication.md.
 #include "tools/examples/lock_server.h"
 
 #include <gtest/gtest.h>

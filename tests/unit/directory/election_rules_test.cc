@@ -1,4 +1,4 @@
-// The safety rules of the election, one test for each (grid/docs/cluster-internals.md). Member "a" is
+// The safety rules of the election, one test for each (grid/docs/internals/cluster-internals.md). Member "a" is
 // real, and the test plays the others.
 #include <gtest/gtest.h>
 

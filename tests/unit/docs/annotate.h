@@ -1,4 +1,4 @@
-// Takes a message apart as grid/docs/protocol.md shows it: one line for each field, its bytes
+// Takes a message apart as grid/docs/internals/protocol.md shows it: one line for each field, its bytes
 // in hex and what they say.
 //
 //   97                                array of 7

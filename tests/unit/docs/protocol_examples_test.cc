@@ -1,4 +1,4 @@
-// The worked examples of grid/docs/protocol.md: decoded field by field, and held against what the
+// The worked examples of grid/docs/internals/protocol.md: decoded field by field, and held against what the
 // library sends in the situations that they show.
 //
 // A block "hex <name>" holds messages with an empty line between them; lines that begin with # are
@@ -24,7 +24,7 @@ namespace {
 using std::chrono::seconds;
 
 const std::string& Protocol() {
-  static const std::string text = ReadSource("grid/docs/protocol.md");
+  static const std::string text = ReadSource("grid/docs/internals/protocol.md");
   return text;
 }
 

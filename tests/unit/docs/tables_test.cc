@@ -1,4 +1,4 @@
-// The tables of grid/docs/limits.md and grid/docs/metrics.md against the library: the defaults, and
+// The tables of grid/docs/reference/limits.md and grid/docs/reference/metrics.md against the library: the defaults, and
 // the names of the metrics.
 #include <gtest/gtest.h>
 
@@ -99,7 +99,7 @@ TEST(LimitsPage, ShowsTheDefaults) {
       {"goaway", Switch(offered.goaway)},
       {"client", Switch(offered.client)}};
   for (const auto& [name, value] : defaults)
-    EXPECT_EQ(Shown("grid/docs/limits.md", name), value) << name;
+    EXPECT_EQ(Shown("grid/docs/reference/limits.md", name), value) << name;
 }
 
 // Rows that name an option with its struct.
@@ -150,13 +150,13 @@ TEST(LimitsPage, ShowsTheDefaultsOfStreamsClustersAndActors) {
   };
 #undef GRID_DEFAULT
   for (const auto& [name, value] : defaults)
-    EXPECT_EQ(Shown("grid/docs/limits.md", name), value) << name;
+    EXPECT_EQ(Shown("grid/docs/reference/limits.md", name), value) << name;
 }
 
 TEST(LimitsPage, ShowsTheFixedLimitsOfANode) {
   const GossipMembershipOptions gossip;
   const DirectoryOptions directory;
-  const std::string page = ReadSource("grid/docs/limits.md");
+  const std::string page = ReadSource("grid/docs/reference/limits.md");
   for (const std::string& text :
        {"operation | " + Time(directory.timeout) + ", and " + Time(directory.attempt),
         "events of a watch | " + std::to_string(directory.limits.max_watch_events) + ".",
@@ -169,7 +169,7 @@ TEST(LimitsPage, ShowsTheFixedLimitsOfANode) {
 }
 
 TEST(MetricsPage, ExplainsEveryReason) {
-  constexpr char kPage[] = "grid/docs/metrics.md";
+  constexpr char kPage[] = "grid/docs/reference/metrics.md";
   for (size_t i = 0; i < static_cast<size_t>(Drop::kCount); ++i) {
     const std::string name(DropName(static_cast<Drop>(i)));
     EXPECT_NE(Shown(kPage, name), "") << name;
@@ -183,11 +183,11 @@ TEST(MetricsPage, ExplainsEveryReason) {
 TEST(MetricsPage, ExplainsEveryField) {
   for (const auto& metric : ConnectionMetrics()) {
     const std::string name(metric.family.name);
-    EXPECT_NE(Shown("grid/docs/metrics.md", name), "") << name;
+    EXPECT_NE(Shown("grid/docs/reference/metrics.md", name), "") << name;
   }
   for (const auto& metric : ManagerMetrics()) {
     const std::string name(metric.family.name);
-    EXPECT_NE(Shown("grid/docs/metrics.md", name), "") << name;
+    EXPECT_NE(Shown("grid/docs/reference/metrics.md", name), "") << name;
   }
 }
 

@@ -13,7 +13,7 @@ import xml.etree.ElementTree
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BENCH = ROOT / "tools" / "bench"
-PAGE = "grid/docs/performance.md"
+PAGE = "grid/docs/reference/performance.md"
 REPORT = {"requests": 1000, "seconds": 1, "size": 512, "rps": 1000, "p50_us": 10, "p99_us": 20, "p999_us": 30,
           "errors": 0, "bytes_per_s": 1e6, "client_cpu_s": 0.002, "server_cpu_s": None}
 # Keeps a note of each run, and prints the next of the reports prepared for it.

@@ -51,7 +51,7 @@ THINGS = [Trial(thing, thing, count, "create use idle lose" if thing == "kinds" 
                                ("watches", 90), ("subroutes", 1000), ("peers", 50))]
 THINGS += [Trial(thing, thing, 3000, "create use remove") for thing in ("routed", "workers")]
 
-# The values of grid/docs/limits.md, less what that page says a node uses itself.
+# The values of grid/docs/reference/limits.md, less what that page says a node uses itself.
 LIMITS = [
     Trial("max_count", "supervised", 100_000, LIFE),
     Trial("max_actors, max_calls", "local", 100_000, "create use use-at-once idle remove"),

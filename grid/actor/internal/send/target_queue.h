@@ -1,5 +1,5 @@
 // TargetQueue: the messages for one name or selector. It alone decides whether a message is sent,
-// waits, is retried or fails (grid/docs/cluster-internals.md, "The target queue").
+// waits, is retried or fails (grid/docs/internals/cluster-internals.md, "The target queue").
 //
 //   if (!queue.Depart(message, target)) queue.Add(message);
 //   for (Action action; (action = queue.Next(facts, now)).kind != Action::kWait;) Perform(action);

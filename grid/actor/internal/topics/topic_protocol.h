@@ -1,5 +1,5 @@
 // The protocol of a topic stream, which carries the messages of one publisher to all its
-// subscribers on one member (grid/docs/cluster-internals.md, "Topics").
+// subscribers on one member (grid/docs/internals/cluster-internals.md, "Topics").
 //
 //   publisher --- TopicOpen, frame, frame, ... --> member
 //   publisher <-- TopicAck, TopicAck, ... -------- member

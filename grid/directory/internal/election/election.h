@@ -11,7 +11,7 @@
 // by less than a fifth. The lists of the members may differ while the configuration changes, so a
 // candidate first asks every member that it knows, and needs a majority of each list that they
 // report. A node of another cluster that has got a member's address counts as silent.
-// grid/docs/cluster-internals.md has all rules and their reasons, and tests/model has a model of
+// grid/docs/internals/cluster-internals.md has all rules and their reasons, and tests/model has a model of
 // them.
 //
 // A state machine without I/O. The time is an argument, by Clock::LeaseNow. One thread.
