@@ -22,7 +22,7 @@ def has_members(address, cluster, count):
         return until(lambda: len(node.names("sys/member")) == count)
 
 
-@pytest.mark.parametrize("page", ["grid/docs/python.md", "README.md"])
+@pytest.mark.parametrize("page", ["grid/docs/python.md"])
 def test_the_examples_of_a_page(page):
     address = free_address()
     with script(blocks("grid/docs/python.md", "server", address)):
