@@ -5,6 +5,12 @@
 // may outlive the manager: calls then fail with a status. There is one WebSocket per host,
 // whichever side dials; a handle stays valid over reconnects, except a server's handle to a client.
 //
+// A node's connection to itself needs no AddPeer, Listen or wait_for_ready, and survives any pause of the
+// process, as in a debugger. Payloads are encoded as usual. The caller's identity has the source `none` and
+// no subject.
+//
+// Failing calls, such as heartbeats, speed up the reconnect to a peer that restarts.
+//
 //   grid::Connection peer = manager.Connection("http://10.0.0.2:9000");
 //   absl::StatusOr<Buffer> reply = co_await peer.Request(HandlerId{78}, AsBytes("hello"));
 //   reply = co_await peer.Subroute("disk1").Request(HandlerId{9}, {});

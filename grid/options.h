@@ -175,12 +175,14 @@ struct ManagerOptions {
   // Our name in the mesh, "http://10.0.0.1:9000" or "https://…", or "unix:/run/store.sock" for a
   // Unix socket. Capitals, a final slash or dot and the scheme's own port make no difference.
   // Required, except for a client, which otherwise gets a unique name.
+  // That name is random, such as "client-3f9c0a71d2e4b658", and Manager::local returns it.
   std::string local = {};
   // We are no member of the mesh, but a client: we dial all our peers, whatever the rule says, and
   // never listen. The peers need not know us, but must speak the extension `client` and accept our
   // token for our name. That is any 1 to 255 printable ASCII characters without spaces; to a member's
   // name a peer appends " (client)". A peer keeps one connection per name: a newer one replaces it,
   // unless the older one has proven a subject or an alternative name that the newer one has not.
+  // The calls of the replaced connection fail as disconnected.
   bool client = false;
   // Path of the WebSocket on every host.
   std::string route = "/minio/grid/v1";
@@ -282,6 +284,8 @@ struct ManagerOptions {
   // state our `cluster` and prove a member's credentials, so Start fails without these. It can be
   // called, but is never dialed, is not in Peers(), and is forgotten with its connection. At most 256
   // exist. A listed peer that matches is dialed even if it is the end that should dial.
+  // After such a member has reconnected, get a new Connection. AddPeer makes it a listed member, and keeps
+  // its connection. The credentials are a token or mutual TLS, and Start's error is kInvalidArgument.
   // A Node with a directory refuses this option: it has NodeOptions::allow_join.
   std::vector<std::string> allow_join = {};
 
@@ -293,6 +297,7 @@ struct ManagerOptions {
   // For a server: whether its drain asks the connected clients to stay until it ends, because the server
   // keeps state for them (grid/docs/replication.md). A client's own move_on_drain takes precedence.
   // Not set: it asks if the program has called WatchPeers, and the server has no drain delay.
+  // Set it to false if that watch only logs or counts.
   std::optional<bool> keep_clients_on_drain = {};
 
   // Lets a server listen beyond loopback or behind a TLS proxy although its callers need neither a token

@@ -102,7 +102,8 @@ struct QuorumOptions {
   size_t count = 0;  // peers or targets that must succeed; 0: a majority (see also MemberGroup)
   Rest rest = Rest::kFinish;
   // For uploads: a write waits while this many bytes and one more message wait for a target. 0: the
-  // largest size of the handler's StreamWindow. With less, a healthy target with a smaller window may look like a straggler.
+  // largest size of the handler's StreamWindow. With less, a healthy target with a smaller window may look
+  // like a straggler.
   size_t max_backlog_bytes = 0;
 };
 
@@ -129,6 +130,11 @@ struct KeyOwners : std::vector<std::string> {
 // others on their subroute (grid/docs/groups.md). With Routing::Hash its keys go to their second
 // choice meanwhile. Streams also try it last while their own kind fails there, except with
 // Routing::Hash and LocalFirst. For a stream, LeastOutstanding adds the handler's open streams to the calls.
+// A peer whose last such stream was cancelled or ended with any error gets at most its usual share.
+//
+// LocalFirst uses round robin if our node is not in the group. In a client, round robin and the ties of
+// LeastOutstanding begin at a random peer. In a view, round robin chooses the peer that the group has
+// chosen least recently. A peer that was removed from the manager counts as unavailable.
 class AnyPeer final : public Requester, public Streamer {
  public:
   // The same, but an error of the handler also leads to the next peer, as "not found" at one
@@ -270,6 +276,8 @@ class PeerGroup {
   // The first `n` of Peers() for `key`, or all if there are fewer, in the order that Routing::Hash
   // prefers. Load and health play no part. All nodes and releases agree on the result if they have the
   // same canonical names, in any order. A cluster of unknown size is taken to have `n` members.
+  // A member that is down is no owner. The owners' view still needs a majority of `n`, or of the cluster's
+  // list if that is shorter.
   KeyOwners Owners(std::string_view key, size_t n) const;
 
   // `routing` must choose one target: RoundRobin, LeastOutstanding, Hash, Random or LocalFirst.
@@ -281,11 +289,18 @@ class PeerGroup {
   // not end the call while the first may still succeed. A lost connection leads to the next peer,
   // too. So use it only for requests that may be executed twice. Hedges have a budget, like
   // retries: a tenth of the calls plus 10 a second, after a burst of 100.
+  // If both peers fail, the call has the error of the first peer's handler.
+  //
+  // A call whose hedge the budget has refused asks again within a second. It needs no budget to leave a
+  // peer that has stopped responding to that handler on that subroute. So successful writes don't hide the
+  // hung reads of another handler. This does not cover a peer that still serves some reads, as from a
+  // cache.
   AnyPeer Hedged(Hedge hedge = {}, Routing routing = Routing::RoundRobin()) const;
 
   // Sends the request to every peer. Each peer has one result. Here and in Quorum the metadata of a
   // response is in its result, and RequestOptions::response_metadata and attachment_into are not
-  // used.
+  // used. `retry` and `wait_for_ready` apply to each peer separately. Completions without an executor of
+  // their own run on the first I/O thread.
   template <typename Req, typename Resp>
   PeerResults<Resp> All(const SingleHandler<Req, Resp>& handler,
                         const std::type_identity_t<Req>& request,
@@ -302,6 +317,8 @@ class PeerGroup {
   // calls: other peers may have executed the request. If one of the counted responses can't be
   // decoded, that is the error. With Rest::kFinish, a peer that fails beside a successful quorum is
   // named in a warning, at most once a minute.
+  // A slow peer may fail by its timeout, or by a full output queue. PeerGroupStats::missed counts such
+  // peers, also with `on_result`. Cancelled calls cause neither, and kNotFound does so only for an upload.
   template <typename Req, typename Resp, typename Token = asio::use_awaitable_t<>>
   auto Quorum(const SingleHandler<Req, Resp>& handler, const std::type_identity_t<Req>& request,
               QuorumOptions quorum = {}, RequestOptions options = {},

@@ -13,9 +13,12 @@
 //
 // A watch that exists when a connection is made gets its kConnected or kRestarted before any handler
 // of that connection starts. kDisconnected does not wait for handlers, so they may run after it.
+// Responses and the library's control calls, such as its heartbeats, do not wait for watches. Calls over
+// HTTP and from the node itself cause no events.
 //
 // Key a caller's state by its instance, not by its name: after kRestarted, the earlier process may
 // still be alive. grid/docs/replication.md has a whole lock server.
+// An unnamed client gets a new name at each start, and never causes kRestarted.
 #ifndef GRID_GRID_PEER_WATCH_H_
 #define GRID_GRID_PEER_WATCH_H_
 

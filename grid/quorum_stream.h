@@ -9,6 +9,8 @@
 // Each target has an ordinary stream. Its handler must read to the end before it commits, and then
 // return OK. It sends one message as its result, or none if `Resp` is NoPayload. The stream of a target
 // that has failed or was dropped is cancelled, and never half-closed, so it can't commit a part.
+// An earlier OK counts as a failure, but the caller can't recognize it once it has sent everything. Single
+// messages are not acknowledged: use ordered calls for that. A failed upload is not rolled back.
 //
 // A target is dropped as a straggler once it has held up the writer for about 2 s while a quorum was
 // idle. Other time restores that allowance. A target that the quorum needs is never dropped.
@@ -72,6 +74,7 @@ class QuorumStream {
   // Waits until the backlog of each live target has room, and then appends to all at once. The
   // message is encoded once, before this returns. Its attachment is not copied, and is in use until
   // its `release`, also after Finish.
+  // The first write costs no round trip.
   //
   // After these errors nothing is sent, and the upload stays open:
   //   kCancelled           the wait was cancelled, as by WithTimeout
@@ -90,6 +93,7 @@ class QuorumStream {
   // With Rest::kFinish the other targets go on without the handle, until the stream's deadline. Without
   // one they get Timeouts::request. If many uploads leave the same target behind, some are
   // cancelled (grid/docs/reference/limits.md).
+  // A drain or a stop cancels them too, with the warning of PeerGroup::Quorum.
   template <typename Token = asio::use_awaitable_t<>>
   auto Finish(Token&& token = Token()) {
     return internal::InitiateChecked<Token, Responses>(

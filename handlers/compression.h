@@ -25,6 +25,7 @@ struct Compression {
   uint32_t min_bytes = 1024;
   // Id of a dictionary for payloads that are alike, one of ManagerOptions::dictionaries; 0: none.
   // For a peer that does not have this dictionary, payloads are compressed without it.
+  // Small, similar payloads need a dictionary at both ends, and a lower min_bytes.
   uint32_t dictionary = 0;
 };
 

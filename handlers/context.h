@@ -75,6 +75,8 @@ class RequestContext {
   // The subroute that the handler was registered on; empty for none.
   std::string_view subroute() const { return subroute_; }
   // On the manager's clock. kNoDeadline for a stream without one.
+  // It accounts for the request's wait in the caller's output queue, but not for its time in the kernel and
+  // on the network.
   TimePoint deadline() const { return deadline_; }
   // When the call was read from the connection, on the manager's clock.
   TimePoint received() const { return received_; }

@@ -17,6 +17,12 @@
 
 namespace grid {
 
+// kNotSent: there was no connection; an id, an option or the size was invalid; the call expired, was
+// cancelled or lost its connection before it was written; or a full link could not carry it in time.
+// kRejected: a limit or overload (kResourceExhausted), a drain (kUnavailable), or an unknown handler
+// (kUnimplemented).
+// kExecuted also covers a handler's exception, a payload that can't be decoded, and a response that a full
+// link could not carry.
 enum class Delivery {
   kNotSent,        // never left this process
   kRejected,       // the peer (or a local limit) refused it before anything ran

@@ -52,6 +52,7 @@ class HandlerId {
   // The same id with a name for errors, logs, metrics and tools. The name is not sent, and
   // comparisons ignore it. Its bytes must outlive the id, as those of a literal do. Only the first
   // kMaxName bytes are used.
+  // Each end shows the name of its own definition. A generated method has its full name.
   constexpr HandlerId Named(std::string_view name) const {
     HandlerId named = *this;
     named.name_ = name.data();
@@ -60,8 +61,10 @@ class HandlerId {
   }
 
   // The same id for a handler whose requests may be executed twice. A call that loses its connection is
-  // then repeated once, on the next connection or at a group's next peer. Streams are not. The first attempt may
-  // still run after the call has ended, and overwrite a newer write, unless the id is also Ordered.
+  // then repeated once, on the next connection or at a group's next peer. Streams are not. The first
+  // attempt may still run after the call has ended, and overwrite a newer write, unless the id is Ordered.
+  // The repetition stays within the deadline. A call that starts during a reconnect waits for it, unless a
+  // dial has already failed.
   constexpr HandlerId Idempotent() const {
     HandlerId marked = *this;
     marked.idempotent_ = true;
@@ -71,6 +74,9 @@ class HandlerId {
   // The same id for a handler whose requests run one at a time, in the order in which one caller has
   // made them, for each subroute and priority (grid/docs/replication.md). Both ends must use it. A call
   // that fails may leave a gap, and is retried only until the caller makes the next one.
+  // So with 16 calls in flight, a reconnect retries only one of them.
+  // The mark is not sent. A server without it keeps the order with max_concurrent = 1, unless it holds
+  // calls for a slow reader. A caller without it does not keep the order.
   constexpr HandlerId Ordered() const {
     HandlerId marked = *this;
     marked.ordered_ = true;

@@ -13,6 +13,10 @@
 //     that span is the parent of the nested call's spans;
 //   - the metadata. Its own entries are added, and replace inherited ones with the same key.
 //
+// It does not inherit the caller's identity. It fails with kInvalidArgument if all its metadata exceeds the
+// limit. If a handler fails after the inherited deadline, its caller gets kDeadlineExceeded, maybe
+// executed.
+//
 // A ParentCall refers to a RequestContext or an ActorContext. The context must be valid when the
 // nested call starts (with an awaitable: when it is awaited), but need not outlive it.
 #ifndef GRID_HANDLERS_PARENT_CALL_H_

@@ -10,6 +10,7 @@ namespace grid {
 // Applies to all messages of a request or stream, in both directions. Takes effect where both ends
 // offer the extension `fragments` (grid/docs/internals/protocol.md, "Fragments"); otherwise messages leave in
 // the order in which they were queued. Low priorities never starve. The values are the protocol's.
+// If the caller sets none, the server starts the call with the handler's registered priority.
 enum class Priority : uint8_t {
   kDefault = 0,  // the handler's priority for answers, otherwise kNormal
   kUrgent = 1,

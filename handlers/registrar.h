@@ -81,6 +81,13 @@ struct HandlerTypes {
 // Bounds the calls of a handler, from all peers together. Each subroute has limits of its own.
 // They apply to every form of handler: a call runs until it is answered, or its stream is finished.
 //
+// A handler on the I/O thread has a queue only with max_concurrent. Each call then needs a worker for a
+// moment to start. Otherwise its calls start on arrival, and neither max_queued nor the scheduler's order
+// applies. An ordered coroutine always has a queue, but needs a worker only with max_concurrent.
+//
+// max_concurrent alone does not bound the bytes that wait. With a worker_executor there are no automatic
+// limits and no reserve of threads.
+//
 //   kRead.Register(manager, read, {.limits = {.max_concurrent = 4, .max_queued = 100}});
 struct HandlerLimits {
   static constexpr uint32_t kUnlimited = UINT32_MAX;
@@ -94,6 +101,9 @@ struct HandlerLimits {
   bool whole_subroute = false;
   // False: only the limits above apply to this handler. The server neither lowers its concurrency
   // nor rejects its calls by an estimate (grid/docs/overload.md).
+  // The automatic limits never fall below worker_threads, and do not apply to streams or ordered calls.
+  // They let further calls start while no call ends, because running calls may wait for one that has not
+  // started.
   bool automatic = true;
 
   friend bool operator==(const HandlerLimits&, const HandlerLimits&) = default;

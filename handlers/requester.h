@@ -60,12 +60,15 @@ struct RequestOptions {
   ParentCall parent = {};
   // If not null, it is set to the metadata of the response before the call completes, also for an
   // error of the handler. It must live until then.
+  // Streams and messages to actors have no response metadata.
   Metadata* response_metadata = nullptr;
   // If not nil, the attachment of the response is received into the beginning of this memory, and
   // the response refers to it. A larger attachment fails the call with kOutOfRange, executed. The
   // memory must live until the call completes; after an error its contents are unspecified. The
   // attachment is received elsewhere and copied here for a peer group's Any or Hedged, and for a request
   // that has both retries and an attachment of its own. All and Quorum ignore this option.
+  // Otherwise each attempt receives into this memory, so a retry that fails can overwrite it. This option
+  // takes precedence over ManagerOptions::attachment_memory.
   MutableBytes attachment_into = {};
   // If not null, it is set before the call completes to the name of the peer that the response or
   // the error came from. It is empty if a group has tried no peer. It must live until then. All and
@@ -73,6 +76,7 @@ struct RequestOptions {
   std::string* answered_by = nullptr;
   // Without wait_for_ready: how long a call is repeated while no peer is connected, or all refuse it
   // because they stop. It then fails with kUnavailable and the reason. 0: it is not; see also Client.
+  // A burst of ordered calls waits only for the first dial.
   std::chrono::milliseconds connect_timeout{0};
 
   CallMeta meta() const { return {trace, metadata, trace_state}; }
@@ -107,6 +111,8 @@ struct StreamOptions {
   std::string* answered_by = nullptr;
   // Ends the stream with kDeadlineExceeded once the caller's reads have waited this long in total, also
   // for the connection. Each message or fragment from the peer restarts it. 0: none; at most 49 days.
+  // Waits that another timeout cuts short add up, and the time between reads does not count. It works with
+  // every peer. A group learns of a hang from this or from a deadline, but not from WithTimeout.
   std::chrono::milliseconds idle_timeout{0};
   // Without wait_for_ready: how long the stream waits for a connection. It then ends with kUnavailable.
   std::chrono::milliseconds connect_timeout{0};
@@ -127,6 +133,11 @@ class Requester {
   // The completion runs on its associated executor, by default on an I/O thread (do not block
   // there), and never inside Request. Cancellation through its cancellation slot completes with
   // kCancelled and tells the peer.
+  // A `total` cancellation does so too, even if the handler has started. With Boost 1.90,
+  // asio::cancel_after works only in the form that takes a timer. A pending call or read counts as work of
+  // its completion's executor, so io_context::run waits for it.
+  //
+  // An actor's error keeps all its payloads. Other errors have a limit (grid/docs/reference/limits.md).
   template <typename Token = asio::use_awaitable_t<>>
   auto Request(HandlerId handler, BytesView payload, RequestOptions options = {},
                Token&& token = Token()) const {

@@ -5,6 +5,17 @@
 // The delivery class of the failure decides (handlers/delivery.h): a call that was not sent, or was
 // rejected, is retried; an error that the handler returned is not. Retries of calls that a peer
 // rejected for overload have a budget for each peer (grid/docs/overload.md).
+// The final error has the worst class of any attempt.
+//
+// The budget is a token bucket of 100. Retries for other reasons have none, nor do those to a peer that
+// sends no error codes. A node has one more budget for all its calls to actors, which also covers full
+// mailboxes. There, a message to many actors counts as one call, and each round of its retries as one
+// retry.
+//
+// For 10 s after a connection is lost, each retry waits until the next regular dial has succeeded or
+// failed, so a reconnect does not use up the attempts. Later retries wait only for their backoff. A call
+// right after AddPeer fails until the dial has finished: two attempts cover about 50 ms, and slower dials
+// need wait_for_ready.
 #ifndef GRID_HANDLERS_RETRY_H_
 #define GRID_HANDLERS_RETRY_H_
 

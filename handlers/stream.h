@@ -18,6 +18,15 @@
 // Reading gives the peer credit to send more. The stream's window (handlers/stream_window.h) limits
 // how much data may wait unread. With a version 1 peer, the limit is the stream's capacity in
 // messages.
+//
+// A caller's first write awaits the peer's first credit, which costs a round trip. Streams with large
+// messages share a full link equally within their priority. A stream's end does not wait for the caller to
+// read. A handler's error fails the caller's waiting Write, even if the caller is not reading.
+//
+// A small write that has credit, and a read of a message that has arrived, usually complete without a
+// thread switch on any executor that supports blocking.never, such as a strand. No completion runs inside
+// Read or Write, but the executor's `execute` can. It must be thread-safe, and must not take a lock that
+// the calling thread holds.
 #ifndef GRID_HANDLERS_STREAM_H_
 #define GRID_HANDLERS_STREAM_H_
 
@@ -128,6 +137,7 @@ class Stream {
   //   kResourceExhausted   max_output_bytes wait on the connection; only without `credits`
   //   kCancelled           it was cancelled while it awaited credit or the connection; nothing is sent
   // Once the stream has ended, Write fails with its status, or kFailedPrecondition if that is OK.
+  // Only the stream's deadline limits a write that is partly sent.
   template <typename Token = asio::use_awaitable_t<>>
   auto Write(BytesView payload, Token&& token = Token()) {
     return internal::InitiateChecked<Token, absl::Status>(
@@ -214,7 +224,8 @@ class Stream {
   absl::Status WritePieceBlocking(PayloadRef piece, bool last, std::chrono::milliseconds timeout);
 
   // Caller's end: nothing more will be written; the peer's Read ends after what was sent.
-  // Idempotent.
+  // Idempotent. At the handler's end it does nothing: a handler that still reads must mark the end of its
+  // output with a message.
   void CloseSend();
   // Caller's end: cancels the stream. The peer's handler is notified, and pending operations
   // complete with kCancelled. Idempotent.
@@ -222,7 +233,8 @@ class Stream {
   // Handler's end, for a StreamStarter (other handlers return the status instead): ends the stream
   // after what was written. An error reaches the caller as that of a SingleFunction does. It
   // aborts a write that awaits credit, if the caller's side is still open. Otherwise that write is
-  // sent first; during a drain, without waiting for the caller to read (grid/docs/streams.md).
+  // sent first. During a drain, even a paused caller grants credit for it, if memory allows. An aborted
+  // write fails with kAborted. Dropping the handle without Finish ends the stream with an error.
   void Finish(absl::Status status);
 
   // Handler's end: the payload that opened the stream; may be nil. Valid as long as this handle.

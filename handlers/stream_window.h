@@ -9,6 +9,8 @@ namespace grid {
 // Each end chooses the window for what it receives, and tells the other end. Takes effect where
 // both ends offer the extension `credits` (grid/docs/internals/protocol.md, "Credits"). A message may be sent
 // while there is room for one message and one byte, so one larger than the window passes too.
+// On a link with a long round trip, a thousand idle streams slow a new one, so close those that are not
+// needed.
 struct StreamWindow {
   // The initial window in messages, at least 1. It grows in proportion to the window in bytes.
   uint32_t messages = 8192;

@@ -8,6 +8,8 @@
 // The rules of Stream (handlers/stream.h) apply: at most one Read and one Write may be pending, and
 // dropping the caller's handle cancels the stream. An awaitable Read or Write refers to this object
 // until it is awaited.
+// It yields, and so does Results for each message; see EnableBatching. Typed streams can't be read in
+// pieces.
 #ifndef GRID_HANDLERS_TYPED_STREAM_H_
 #define GRID_HANDLERS_TYPED_STREAM_H_
 

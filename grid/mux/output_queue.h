@@ -15,6 +15,9 @@
 //      messages, and with the lanes of their class that have no later deadline. A response with an
 //      earlier deadline than the oldest of them counts as small, while few small messages wait.
 //
+// So a read-ahead delays other responses of similar size, unless those are below 64 KiB and have an earlier
+// deadline.
+//
 //   Push --> waits --> PruneNext --> StartWrite, ExtendWrite --> FinishWrite
 //              |           |
 //              +-----------+--> dropped: its call has ended, or it would be late (lateness.h)

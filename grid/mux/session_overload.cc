@@ -50,6 +50,10 @@ bool Session::WithinShare(Overdraft overdraft, size_t bytes, size_t own) const {
 //
 // The first two end at MemoryShare::AdmissionLimit. The third ends at twice the budget, which
 // BufferPool enforces.
+// New streams, and streams without the extension `credits`, stop at AdmissionLimit.
+//
+// A block that grows counts only with its new size. A payload above the whole budget is refused at once,
+// though still as safe to retry. One within about 128 KiB of the budget may be refused after its transfer.
 std::optional<Overdraft> Session::AdmitBytes(const HandlerEntry* route, Overdraft usual,
                                              size_t bytes, size_t own) const {
   const bool within = WithinShare(usual, bytes, own);

@@ -1,5 +1,24 @@
 // A lock server that releases the locks of a caller that has gone. grid/docs/replication.md has the
 // rules that it follows.
+//
+// It keeps a session for each process, which its watch opens before the first call. A session and its locks
+// end a grace period after its last connection.
+//
+//   - Choose a grace period above the time of a reconnect. A restarted caller waits that long for its
+//     predecessor's locks. For a silent caller, it begins only when the keep-alive has closed the
+//     connection.
+//   - A call that fails as "maybe executed" may have taken the lock. Repeat it: the holder gets the same
+//     token.
+//   - Calls over HTTP and from the node itself cause no events, so they get no session and no lock.
+//   - A real server must store last_token_, so that tokens keep rising after its restart. It should also
+//     limit each session's locks.
+//
+// To recall a lock, a server would call its client, and follow these steps:
+//
+//   - Keep the request in the session until the client has responded.
+//   - When the watch reports a new connection of that instance, get a new
+//     manager.Connection(event.peer.host) and send the request again. The client must tolerate duplicates.
+//   - Do not take a failed call for a release. The client may use its lock until the session expires.
 #ifndef GRID_TOOLS_EXAMPLES_LOCK_SERVER_H_
 #define GRID_TOOLS_EXAMPLES_LOCK_SERVER_H_
 

@@ -2,6 +2,8 @@
 //
 // Calls avoid a peer on all subroutes while it is not connected, and on one subroute while its
 // PeerHealth there says so. An avoided peer is still tried after all others have failed.
+// It gets one call at a time as a probe. So a peer that fails fast does not attract the calls of
+// LeastOutstanding, and a hung disk moves only the keys of its own subroute.
 //
 // Streams have a StreamHealth beside it, so that they never change where calls go. They avoid a peer by
 // either record. Thread-safe.

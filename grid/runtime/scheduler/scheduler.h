@@ -19,6 +19,7 @@
 // (route_load.h), its CPU limit, or the reserve. The reserve is the last eighth of the threads. Each
 // route gets only a small part of it, and the routes of one handler together get only a part too. So
 // routes that are stuck always leave threads for the others.
+// There is no reserve unless max_worker_threads exceeds worker_threads.
 //
 // The flows of an ordered handler run one call at a time, together with those of their caller's earlier
 // connections.

@@ -8,6 +8,11 @@
 // excuses the bytes so far. Only a new stream can submit such a function, so a stuck route admits probes.
 // Each probe that hangs keeps one more message, and therefore doubles the pause before the next.
 //
+// A route is stuck once no function has finished for 100 ms. Its abandoned streams may then keep half of
+// max_buffered_bytes, plus the probes and the streams that were already open. Its rejections are safe to
+// retry. Only functions with the stream's context count. A hung disk that shares its route with busy,
+// healthy ones can keep one more message for each thread.
+//
 // A state machine that takes the time as an argument. Thread-safe.
 #ifndef GRID_GRID_RUNTIME_SCHEDULER_STREAM_WORK_H_
 #define GRID_GRID_RUNTIME_SCHEDULER_STREAM_WORK_H_

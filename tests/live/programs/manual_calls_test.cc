@@ -305,13 +305,11 @@ uint64_t FreeSpace(const grid::PeerGroup& group) {
 }
 // [group-all]
 
-// [group-hedged]
 // Asks one replica, and a second one if the first has not responded after 5 ms.
 absl::StatusOr<Disk> StatAnyReplica(const grid::PeerGroup& replicas) {
   const grid::AnyPeer hedged = replicas.Hedged({.percentile = 0, .delay = 5ms});
   return kDisk.CallBlocking(hedged, {.drive = "/d1"}, {.timeout = 5s});
 }
-// [group-hedged]
 
 class ManualGroups : public ManualCalls {
  protected:

@@ -57,7 +57,6 @@ std::vector<Ack> Replicate(const grid::Subroute& follower, const std::vector<Log
 }
 // [pipelined-log]
 
-// [group-commit]
 using AppendReply = decltype(kAppend)::Reply;
 
 class FollowerLog {
@@ -97,17 +96,13 @@ absl::Status OpenGroup(grid::Manager& manager, const std::string& group, Followe
   };
   return kAppend.RegisterStarter(manager, push, {.subroute = group});
 }
-// [group-commit]
 
-// [close-group]
 // The group's log must live, and keep committing, until `closed` is true.
 absl::Status CloseGroup(grid::Manager& manager, const std::string& group,
                         std::atomic<bool>& closed) {
   return manager.Unregister(kAppend.id(), group, [&closed] { closed = true; });
 }
-// [close-group]
 
-// [heartbeats-and-snapshots]
 // The leader sends its term, and gets that of the follower.
 constexpr grid::SingleHandler<uint64_t, uint64_t> kHeartbeat{grid::HandlerId{2}};
 // The snapshot's last index opens the stream, and its chunks follow.
@@ -129,9 +124,7 @@ absl::Status SendSnapshot(const grid::Connection& follower, uint64_t last_index,
   stream->CloseSend();
   return stream->ReadBlocking().status();  // the result of the follower's handler
 }
-// [heartbeats-and-snapshots]
 
-// [repeated-write]
 struct Block {
   uint64_t number = 0;
   std::string data;
@@ -140,6 +133,8 @@ struct Block {
 constexpr grid::SingleHandler<Block, grid::NoPayload> kWrite{grid::HandlerId{4}.Ordered()};
 
 // Many threads may call this at once, for different blocks.
+// The writers survive a reconnect, and a restart of the server. They end when their own manager stops, or
+// the peer is removed.
 absl::Status WriteBlock(const grid::Connection& disk, const Block& block,
                         std::chrono::milliseconds timeout) {
   const grid::RequestOptions options{.wait_for_ready = true,
@@ -153,7 +148,6 @@ absl::Status WriteBlock(const grid::Connection& disk, const Block& block,
     std::this_thread::sleep_for(10ms);
   }
 }
-// [repeated-write]
 
 // [block-then-respond]
 // `write` may block. The strand runs the group's writes one at a time, in the order of the line.
@@ -170,8 +164,9 @@ absl::Status OpenBlockingGroup(grid::Manager& manager, const std::string& group,
 }
 // [block-then-respond]
 
-// [one-thread]
 // Exactly one thread runs `io`. It runs the handler, the timer and the completion, so `term` needs no lock.
+// Call Lead on that thread too. To stop, call StopAsync, and let its callback call io.stop(). Destroy the
+// replica after `run` has returned.
 struct Replica {
   Replica(asio::io_context& io, const std::string& url)
       : timer(io), manager({.local = url, .io_contexts = {&io}}) {}
@@ -197,7 +192,6 @@ struct Replica {
   asio::steady_timer timer;
   grid::Manager manager;
 };
-// [one-thread]
 
 class ManualReplication : public ::testing::Test {
  protected:
@@ -400,7 +394,6 @@ TEST(ManualWriters, WriteEndsWhenItsManagerStops) {
 void ExpectJoin(const std::string& leader_url, const std::string& new_url) {
   const std::string secret = "secret";
 
-  // [member-joins]
   const auto options_of = [&](const std::string& url) {
     return grid::ManagerOptions{
         .local = url, .token = secret, .cluster = "store", .allow_join = {"127.0.0.1:*"}};
@@ -417,7 +410,6 @@ void ExpectJoin(const std::string& leader_url, const std::string& new_url) {
 
   // The new member lists the others once the log has named them.
   status.Update(joiner.AddPeer(leader_url));
-  // [member-joins]
   ASSERT_EQ(status, absl::OkStatus());
   EXPECT_THAT(joiner.Peers(), ::testing::ElementsAre(leader_url));
   EXPECT_EQ(SendHeartbeat(leader.Connection(new_url), 2, live::kLimit).status(), absl::OkStatus());
