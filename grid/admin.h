@@ -4,7 +4,11 @@
 //   auto admin = grid::Admin::Start(manager, {.address = "127.0.0.1:9100"});
 //   if (!admin.ok()) return admin.status();
 //
-// Link grid::admin. grid/docs/operating.md describes the pages, and grid/settings.h adds flags and YAML.
+// Even on a plain Manager, an Admin lets every accepted caller list handlers and connections. The other
+// operations depend on the caller's role.
+//
+// Link grid::admin, which is static: it goes with grid::grid, and not with grid::grid_shared.
+// grid/docs/operating.md describes the pages, and grid/settings.h adds flags and YAML.
 #ifndef GRID_GRID_ADMIN_H_
 #define GRID_GRID_ADMIN_H_
 
@@ -51,27 +55,51 @@ struct AdminOptions {
   // HOST:PORT of the admin port, which speaks plain HTTP. The pages that show members, names, clients
   // and calls need the token of `token_file`. Without that file, they serve only local readers of a port
   // on loopback that has neither `hosts` nor `origins`, or all if the manager is `insecure` and has no
-  // credentials.
+  // credentials. These pages are /status.json, /cluster.json, /names.json and /calls. A reader is not local
+  // if its request has a proxy's field, such as X-Forwarded-For, or another machine's IP address in Host.
+  //
+  // /readyz, the console and its pages show only the kind of an error of a peer, a proxy, etcd or discovery.
+  // `gridctl status` shows the whole error. The errors of `ready` appear unchanged.
+  //
   // Empty: no port; gridctl and Admin::Respond work without one.
   std::string address = {};
   // A file with the token that lets the console and clients drain, add and remove members, stop
   // actors, close connections and list calls in flight. The console also needs it to set a log level.
   std::string token_file = {};
-  // The names under which the pages may be reached, besides IP addresses and localhost. The field
-  // Host is checked if this lists any, or if the port is on loopback.
+  // The names under which the pages may be reached, besides IP addresses, localhost and the name in
+  // `address`; "*" allows all. The field Host is checked, against DNS rebinding, if this lists any or if the
+  // port is on loopback.
   std::vector<std::string> hosts = {};
   // The web pages that may use the port, besides its own; as in ManagerOptions::allowed_origins.
   std::vector<std::string> origins = {};
 
-  // Exports this server's calls as OpenTelemetry spans: to a collector at http://HOST:PORT[/PATH], or
-  // to a file. Calls never wait for it. Spans that are lost are counted in the log.
+  // Exports this server's calls as OpenTelemetry spans in JSON: to a collector at http(s)://HOST:PORT[/PATH],
+  // or to a file, with one batch on each line. The default path is /v1/traces. An https URL is verified
+  // against the system's CAs.
+  //
+  // A span has the handler's name, or else its id, followed by the subroute. It joins the call's trace, if
+  // any. Its attributes include the status, the sizes, grid.peer, error.type for a failed call, and for TCP
+  // network.peer.address and network.peer.port. A message to an actor has a span too, with grid.actor and
+  // grid.message_type. service.name is "grid", or the environment variable OTEL_SERVICE_NAME. In a sampled
+  // trace, a nested call has the handler's span as its parent. `context.trace()` stays the caller's.
+  //
+  // Calls never wait for the export. While the collector is unreachable or overloaded, a batch is retried for
+  // up to 5 minutes and then dropped, and up to 20,000 spans wait. Lost spans are counted in the log. A
+  // collector that hangs can delay a stop by 12 s. An error in writing the file ends the export.
   std::string otlp = {};
   // Exports one in so many of the calls without a trace, at random. A call that has a trace is
   // exported if that is sampled.
   uint32_t otlp_one_of = 1;
 
   // The log that `gridctl log-level` controls; usually the same as ManagerOptions::log. Null: that
-  // command fails, and Admin's own warnings go to DefaultLog.
+  // command fails, and Admin's own warnings go to DefaultLog. Give ManagerOptions::audit_log a sink without
+  // a level, or else a level above info hides its lines. The audit log has these events:
+  //   info     stop, join, flush, drain, members, log-level, reload and disconnect; start by a non-member
+  //   debug    start by a member, and activate
+  //   warning  a call that an interceptor or a rule refuses, or one of the above without permission, once a
+  //            minute for each caller and action; a wrong admin token, once a minute for each address; a
+  //            connection that a revocation closes
+  // Calls, messages and the registration of names are not logged.
   std::shared_ptr<LeveledLog> log = nullptr;
   // Runs on a worker for `gridctl reload`, one call at a time, and returns the lines that gridctl
   // prints. `cause` names the caller. Null: that command fails.
@@ -85,6 +113,8 @@ struct AdminOptions {
   // Counters get the suffix _total. It is called on the Admin's thread for each request, and must
   // not block. An exception or an invalid name gives 500 with its message.
   // `gridctl status` and the console show the first 32 series, without the buckets of histograms.
+  // This function and `ready` also run for `gridctl status`, `top` and `handlers`, and while any member's
+  // console is open.
   std::function<void(MetricsSink&)> metrics = nullptr;
   // The program's name and version, for `gridctl status` and the console. ReadSettings sets them.
   std::string program = {};
@@ -129,6 +159,11 @@ class Admin {
   // thread and must not block. It is called again for as long as the response has `more` and it
   // returns true; only the body of these further parts counts. Return false once the client has
   // gone or can't keep up.
+  //
+  // The pages rely on that server's TLS and login: reading members, names and clients needs no admin token.
+  // Pass the request's headers on, because Origin and the admin token of an action are checked as on the
+  // port. Host is checked only if AdminOptions::hosts is set. The console's URLs are relative. Under the
+  // prefix /admin it works at /admin/ and /admin/console, so redirect /admin to one of them.
   void Respond(AdminRequest request, std::function<bool(AdminResponse)> respond);
 
  private:

@@ -45,8 +45,8 @@ class Authenticator {
   // decides for which names a token is valid. A shared token is valid for all names, and a token of
   // MakeJwtAuthenticator only for its subject.
   //
-  // The message of an error goes to this node's log and must not contain the token. The peer learns
-  // only that its token was refused.
+  // The message of an error goes to this node's log, with the peer's address, and must not contain the
+  // token. The peer learns only that its token was refused.
   virtual absl::Status CheckToken(std::string_view token, std::string_view host) = 0;
 
   // CheckToken, which also says what the token proves. The manager calls this one. By default it
@@ -62,7 +62,8 @@ std::shared_ptr<Authenticator> MakeStaticAuthenticator(std::vector<std::string> 
 
 // A file with one token on each line. The tokens are used as by MakeStaticAuthenticator. White
 // space around a token, empty lines and lines that begin with # are skipped. If there are several
-// tokens, white space inside one is an error. The file may have at most 64 KiB.
+// tokens, white space inside one is an error, and so is markup such as [tokens]. The file may have at
+// most 64 KiB. A manager warns of a token that is in the files of two roles.
 //
 // The file is checked for changes once a second by `clock`. A manager ends the connections that a
 // removed token has admitted. If the file is missing or contains no token, the old tokens stay in
@@ -71,7 +72,8 @@ struct TokenFileOptions {
   std::string file = {};
   std::shared_ptr<Clock> clock = nullptr;  // null: the real one
   std::shared_ptr<LogSink> log = nullptr;  // null: DefaultLog
-  // A file without tokens is valid, and admits no caller. For the tokens of clients and operators.
+  // A file without tokens is valid, admits no caller, and causes a warning. For the tokens of clients and
+  // operators, and for the admin token.
   bool may_be_empty = false;
 };
 // Fails with an error that names the file if it can't be used now.

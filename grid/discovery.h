@@ -46,7 +46,9 @@ struct Endpoint {
 struct DiscoveryContext {
   boost::asio::io_context* io = nullptr;  // may be used until Stop returns
   std::shared_ptr<Clock> clock = {};
-  // This node, for a source at which nodes register. It is empty for a client.
+  // This node, for a source at which nodes register. It is empty for a client. If its host is a DNS name,
+  // and NodeOptions::listen is one IP address with the same port, `address` has that address, unless it is
+  // 127.0.0.1 or ::1. Other members then reach this node before DNS has its name.
   Endpoint self = {};
   // Takes the endpoints that the source has now, or only some of them. An error is logged and shown
   // by `gridctl status` until the next list comes. Any thread, also after Stop.
@@ -57,7 +59,7 @@ class Discovery {
  public:
   virtual ~Discovery() = default;
 
-  virtual std::string name() const = 0;  // for logs and errors
+  virtual std::string name() const = 0;  // for logs and errors; different for each source of a node
   virtual void Start(DiscoveryContext context) = 0;
   // The node stops in good order, and waits up to a second for `done`.
   virtual void Leave(const std::function<void()>& done) { done(); }

@@ -8,6 +8,12 @@
 // A token contains the name of the node that sends it (sub) and its audience (aud), and is valid
 // from iat to exp. A node reuses a token until half of its lifetime has passed.
 //
+// A token's type may be JWT or at+jwt, also after "application/". Its header and claims must be strict JSON,
+// with at most 32 levels of nesting.
+//
+// A token counts as a member's credentials for the actions trace, log-level and reload if its subject is the
+// checking node's name, or begins with "gridctl@". A gridctl with the secret and no --local has such a name.
+//
 // The checking node's clock may be behind by `leeway`, or ahead by half of the lifetime. The
 // manager itself refuses a Connect whose clock is off by more than Timeouts::clock_skew.
 //

@@ -8,6 +8,8 @@
 //     return settings.Finish(grid::Serve(node, settings));
 //   }
 //
+// The flags --kinds, --realm, --compress, --http-calls and --plugins are gridnode's alone.
+//
 // Link grid::admin, built with CLI11 and yaml-cpp. grid/docs/operating.md has more.
 #ifndef GRID_GRID_SETTINGS_H_
 #define GRID_GRID_SETTINGS_H_
@@ -45,7 +47,9 @@ struct ProgramFlag {
 struct ProgramOptions {
   std::string name = {};  // in messages and in the log; empty: that of the executable
   std::string description = {};
-  NodeOptions defaults = {};  // --local is required, unless this has it or is a client
+  // --local is required, unless this has it or is a client. A server without a cluster sets `directory` to
+  // "none".
+  NodeOptions defaults = {};
   std::vector<ProgramFlag> flags = {};
   // For --check: checks what the program's own flags name, and logs warnings. It must change nothing.
   std::function<absl::Status(LogSink& log)> check = nullptr;
@@ -72,15 +76,30 @@ struct Settings {
 };
 
 // The command line takes precedence over the file of --config, and that over the defaults.
+// Relative paths are resolved once, when the node is made.
+//
+// --check runs no code of a plugin. It requires credentials for an address to listen on that does not resolve
+// to loopback. These warnings are about valid settings, so they fail neither --check nor `gridctl status`,
+// and do not count in setting_warnings:
+// - In the log and in --check: a value contains ${, --directory is empty, a variable GRIDNODE_* is set and
+//   ignored, or the subroute of an access rule ends in a semicolon or a comma.
+// - Only in the log: the file of CAs has a revocation list.
+// - On standard error: a flag has taken another flag as its value. For a security flag, that is an error.
 Settings ReadSettings(int argc, char** argv, ProgramOptions program = {});
 
 // Serve(Node&) of grid/serve.h with an Admin, for a node that was made from `settings.node`.
 //
 // SIGHUP and `gridctl reload` read the settings and all files again, apply the peers, the voters and
 // the log level, and then call `settings.admin.reload` if it is set. A reload fails if a file is not in
-// force afterwards. Actors that outlast the drain are a warning in the log, and no error. The result
-// is kDataLoss if a stop hook failed, or was skipped or cancelled, during the stop. A second
-// SIGTERM or SIGINT ends the process at once with status 1.
+// force afterwards, or if the peers or voters can't be applied. It refuses a file without any settings if
+// that would drop peers: write `peer: []` to remove all.
+//
+// Actors that outlast the drain are a warning in the log, and no error. The result is kDataLoss if a stop
+// hook failed, or was skipped or cancelled, during the stop. A second SIGTERM or SIGINT ends the process at
+// once with status 1.
+//
+// systemd's NOTIFY_SOCKET gets READY=1 once the server listens, without a wait for other members. It gets
+// RELOADING=1 and READY=1 around a SIGHUP, and STOPPING=1 before any drain delay. That needs no libsystemd.
 absl::Status Serve(Node& node, const Settings& settings);
 
 }  // namespace grid

@@ -40,6 +40,8 @@ class ClusterHistory {
   boost::json::object Json() const;
   // For ProgramReport::warnings: the handlers and kinds of the first member whose calls have mostly
   // timed out in a period of the last minute, and have not recovered since.
+  // "Mostly" means that the timeouts of a subroute or message type exceed half of the calls that began.
+  // This is a warning and no problem, because long polls may expire by design.
   std::vector<std::string> TimeoutWarnings() const;
 
  private:

@@ -2,6 +2,25 @@
 //
 // Remembers ten minutes. While the page is read, it asks the other members every two seconds.
 // Otherwise it reads only this node's call counters. On the thread of the AdminServer.
+//
+// So the first request for /cluster.json can take 3 s, and the other members' history has gaps. The header
+// shows the time of the figures, and "stale since" once the node stops responding. The page has these marks:
+//   ≥, or a dotted line   the sum lacks a member
+//   ≈                     a latency estimated from buckets that double, which may exceed the slowest call
+//   "8 s ago"             no call has ended since this latency was measured
+//   "3 in all"            the row's errors since the members' start
+//   ★, "leader"           the directory leader
+//
+// Errors include each attempt that was rejected before any handler, and each failed start of an actor. The
+// row of unknown handlers names the last few ids. A long list of names is refreshed less often: every 5 s for
+// 10,000 names. The map marks the members whose settings differ from those of the largest group. It leaves
+// out which ones differ in token, certificate or rules. A node without a directory is compared only in the
+// status.
+//
+// Without the admin token the page is read-only. With it, the page also lists each member's oldest calls, and
+// acts on any member that has an Admin. That member's audit log has the action, and this node's has it with
+// the browser's address. A stop that ends in a kill counts as failed. A kill can't interrupt a plain handler,
+// so the actor keeps its name until that handler returns.
 #ifndef GRID_GRID_ADMIN_CONSOLE_H_
 #define GRID_GRID_ADMIN_CONSOLE_H_
 

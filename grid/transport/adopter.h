@@ -2,6 +2,10 @@
 // listener.
 //
 // Thread-safe.
+//
+// A connection has the TLS that its listener or the host's server gave it, if any. With
+// require_client_certificate, one without a certificate is refused. A SharedListener refuses a manager whose
+// options ask for more protection than its own.
 #ifndef GRID_GRID_TRANSPORT_ADOPTER_H_
 #define GRID_GRID_TRANSPORT_ADOPTER_H_
 

@@ -1,7 +1,16 @@
 // Certificates: the OpenSSL contexts for TlsOptions; reads the files again when they change.
 //
 // Thread-safe. New files are not used if our certificate in them fails a check that the present one
-// passes.
+// passes. A CA can always be removed, even that of our own certificate. A new key must have the passphrase
+// that the node started with.
+//
+// The node warns if its certificate is not valid for its host, lacks a key usage that it needs, or is not
+// valid yet. A node with peers also warns if ca_file does not certify it. A revocation list in ca_file is
+// ignored with a warning, at the start or when it is added.
+//
+// ca_file may hold an issuing CA without its root, whose other CAs are then not trusted. Intermediate CAs
+// follow our certificate in its file, in any order. Only those on the path to the first trusted CA count, so
+// an expired cross-signature beside that path causes no warning.
 //
 //   auto certificates = Certificates::Open(options, clock, log);
 //   if (!certificates.ok()) return certificates.status();

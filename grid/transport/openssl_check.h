@@ -14,6 +14,7 @@ void KeepOpenSslAtExit();
 
 // kUnavailable, with advice, for a configuration that leaves OpenSSL without algorithms, such as one
 // that asks for a FIPS module that is not installed. `need`: what OpenSSL has failed to provide.
+// A node with TLS files then does not start, and JWTs can't be signed. Plain connections need no provider.
 absl::Status NoOpenSslProvider(absl::string_view need);
 
 }  // namespace grid::internal

@@ -1,5 +1,7 @@
 // Defences against web pages that make a browser connect to a server that trusts its network.
 // Browsers name the page's site in the field Origin, and the name that they have dialled in Host.
+// The node's port and the admin port check Origin: a request passes without that field, or with the server's
+// own site or an allowed one in it. Only the admin pages check Host. A refusal has the HTTP status 403.
 // Pure functions.
 #ifndef GRID_GRID_TRANSPORT_ORIGIN_H_
 #define GRID_GRID_TRANSPORT_ORIGIN_H_

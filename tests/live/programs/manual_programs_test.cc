@@ -18,7 +18,7 @@ using ::testing::HasSubstr;
 
 std::vector<std::string> Commands() {
   std::vector<std::string> scripts;
-  std::set<std::string> pages = {"README.md"};
+  std::set<std::string> pages = {"README.md", "tools/examples/operating/README.md"};
   for (const auto& file : std::filesystem::recursive_directory_iterator(SourcePath("grid/docs"))) {
     if (file.path().extension() == ".md")
       pages.insert("grid/docs" / file.path().lexically_relative(SourcePath("grid/docs")));

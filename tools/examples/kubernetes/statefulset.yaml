@@ -7,7 +7,8 @@ metadata:
 spec:
   serviceName: grid
   replicas: 3
-  # No pod is ready before a majority of the voters runs, so they must start together.
+  # No pod is ready before a majority of the voters runs, so they must start together. By default,
+  # Kubernetes starts the second pod only when the first is ready.
   podManagementPolicy: Parallel
   selector:
     matchLabels:

@@ -78,6 +78,7 @@ groups:
         annotations:
           summary: "Most calls of handler {{ $labels.rpc_method }} {{ $labels.subroute }} on {{ $labels.instance }} time out."
           description: Check the disk, lock or service that the handler waits for.
+      # Exclude your long polls here too.
       - alert: GridActorCallsTimingOut
         expr: >-
           rate(grid_actor_letter_errors_total{job="grid", error_type="DEADLINE_EXCEEDED"}[2m])
@@ -88,6 +89,7 @@ groups:
         annotations:
           summary: "Most calls of {{ $labels.kind }} {{ $labels.message_type }} on {{ $labels.instance }} time out."
           description: The console shows the fullest mailboxes.
+      # Lower the 14 days for short-lived certificates.
       - alert: GridCertificateExpiring
         expr: 'grid_certificate_days{job="grid"} < 14'
         for: 10m
