@@ -136,6 +136,8 @@ class Actor {
   // actor holds its name and can send until the hook ends, so the next holder finds what the hook
   // has saved. A kill, a lost lease or an exception skips the hook. A kill, a lost lease or
   // ActorOptions::stop_timeout cancels it. ActorOptions::fenced_stop_hook lets it outlast the lease.
+  // After an exception the state may be half changed, so it must not be saved. The hook may stop other
+  // actors and wait for them, on any member.
   // Call this in the constructor or in OnStart.
   void BeforeStop(internal::StopHook hook) {
     stop_hook_ = hook != nullptr ? std::make_unique<internal::StopHook>(std::move(hook)) : nullptr;

@@ -142,6 +142,9 @@ class ActorContext {
   // Subscribes this actor to `topic` (publisher.h), until it unsubscribes or ends. A restart keeps
   // the subscription, and a second call adds none. An exclusive actor that moves and subscribes again
   // gets the messages that its publishers have kept (grid/docs/topics.md).
+  // A drain of the member keeps the subscription too. An actor that has ended on purpose and subscribes
+  // again at once may still get messages from the time in between. Each subscription is a name, which can
+  // count twice for max_names while its actor moves.
   // `topic` may be a pattern, as for Node::Subscribe, and Sender::topic has the topic of each message.
   // Completes as Node::Subscribe returns, on the associated executor or else the control thread. Errors as
   // ActorSystem::Start: it counts for max_actors, and an isolated actor gets kFailedPrecondition.

@@ -28,6 +28,8 @@ struct ActorLimits {
   size_t max_locations = 250'000;
   // Stop hooks (Actor::BeforeStop) that run at a time. Further ones wait. 0 counts as 1.
   // Each second in which no hook ends admits as many more, but only of actors that are awaited.
+  // So each level of children that a hook stops can cost 2 s of its stop_timeout. An actor that the library
+  // stops keeps handling messages while it waits. An explicit stop closes the mailbox at once.
   size_t max_stop_hooks = 256;
 };
 

@@ -107,6 +107,7 @@ class GatherResults {
   // The names for which at least one target has failed.
   std::vector<Name> failed() const { return NamesWhere(false); }
   // The names of Selector::Of that were not asked, because they had no holder that the selector takes.
+  // That includes a holder that drains or lacks a required attribute.
   // Excepted names are left out. Empty for Selector::Under, and if the targets could not be listed.
   std::vector<Name> missing() const { return {missing_.begin(), missing_.end()}; }
 

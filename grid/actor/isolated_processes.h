@@ -26,6 +26,12 @@
 // kill the process at once, without OnStop, except as ActorOptions::fenced_stop_hook says. After an
 // orderly stop, the process gets another 5 s for its exit handlers. It leaves SIGINT, SIGTERM and SIGHUP
 // to its host. Its own children get the usual actions of these signals.
+// They may outlive it. If a stop hook needs them, signal only the member, as with systemd's KillMode=mixed.
+//
+// A kill after the time for exit handlers fails the stop of an actor with a hook. Register an exit handler
+// that only the member may run after RunIsolatedActor. A message that OnStop sends without waiting may be
+// lost. Exceptions and crashes count separately towards max_restarts. A supervisor can ask for isolation
+// too.
 #ifndef GRID_GRID_ACTOR_ISOLATED_PROCESSES_H_
 #define GRID_GRID_ACTOR_ISOLATED_PROCESSES_H_
 
@@ -56,6 +62,8 @@ struct IsolatedProcessesStats {
 // files. `client` says how the actor reaches other actors (isolated_client.h). Without it, the actor
 // gets its member's credentials at its first ActorContext::system, and becomes a client of the
 // cluster. With it, even if it returns an empty client, the process gets no credentials.
+// Access rules and trusted_callers apply to that client. It reads the member's credential files again, so
+// they must not be pipes. Otherwise ActorContext::system throws.
 std::optional<int> RunIsolatedActor(int argc, char** argv, const KindTable& kinds,
                                     const IsolatedClientFunction& client = nullptr);
 

@@ -106,8 +106,7 @@ class Activation {
 
   // One actor is kept running on each member that hosts the Kind and matches the `with` attributes
   // of its placement, also as members join and leave. The actors are named as with Count, and any
-  // of them may run on any of these members. Publications do not wait for such an actor once it has gone,
-  // unless it has a stop hook, or its OnStart has loaded from a StateStore.
+  // of them may run on any of these members.
   static Activation EachMember() {
     Activation activation;
     activation.each_member_ = true;
@@ -157,6 +156,8 @@ struct Kind {
   // and starting it elsewhere, without start parameters, so it keeps only the state that it has
   // saved. This needs Activation::OnCall, and the placement Spread, Random or RoundRobin. Up to
   // 10,000; 0: actors stay where they have started.
+  // The actors that have been idle for longest move first. One whose move fails starts again on its former
+  // member.
   size_t rebalance = 0;
   // The types of message that its actors handle, such as {kAdd, kRemove}. With them, gridctl and
   // calls over HTTP check and convert JSON by the fields (grid/docs/http.md). The list restricts
@@ -165,6 +166,11 @@ struct Kind {
   // For a Node: actors that get the messages of a topic's Publishers wherever they are placed, such as
   // {{"shop/orders", "shop/audit/7"}}. A publication starts its subscriber, so this needs
   // Activation::OnCall. Up to 1,000.
+  // A Publisher sends to the actor by name, one message at a time, and waits while it stops or moves. It
+  // needs the rights `publish` and `activate` for it. `gridctl pub` starts it too. The actor is a group of
+  // its own, and has no member or epoch in reports. It is away while the kind has no host. Plain sends and
+  // selectors with attributes skip these subscriptions. A publisher whose path contains the actor reaches
+  // it only while it runs.
   std::vector<Subscription> subscriptions = {};
   // Of two kinds with one path, the one with the greater version is hosted. A running Node then stops
   // the older actors with StopMode::kAfterQueue, unless their activation is Explicit. They keep only the
@@ -181,6 +187,10 @@ struct Kind {
   // Activation::OnCall and exclusive names.
   // An actor may also stay down if it loses its lease while its member stays registered, and ends
   // more than about half a second after the removal of its name.
+  // Crashes of an isolated process count as exceptions, and OnException::kStop keeps the actor down too. An
+  // actor that ends on purpose during its member's Stop may return.
+  // Starts begin about a second after the lease has expired or the member has left, a few at a time. A
+  // failed start is repeated with a growing pause, even beyond max_restarts.
   bool revive = false;
   // The time from the start of an isolated actor's process until OnStart has ended; 1 ms to 49 days.
   // The process is then killed, and the start fails with kDeadlineExceeded. Other actors have no limit.

@@ -9,6 +9,10 @@
 // If a start fails, the policy decides by the delivery class whether it is retried, on another
 // member if there is one. A refusal by an admission filter is final. A start that a message has
 // caused is also retried if the factory or OnStart fails, with three attempts in all.
+// With a CallPolicy::hand_over of 0, its sender gets the first such error. If the deadline comes first, the
+// timeout's text has the last error. A slow OnStart is awaited for up to 2 min. If OnStart returns the
+// kUnavailable of a call that was not sent or was rejected, the start is repeated until the message's
+// deadline, with pauses that grow to 1 s.
 //
 // Any thread. Completions run on their associated executor, otherwise on the node's control thread (do
 // not block there). The node's destructor completes the operations in flight with kCancelled.

@@ -5,6 +5,12 @@
 //
 // A lost actor starts again within NodeOptions::lease and a second. Failed starts and stops are retried
 // indefinitely, with a backoff. See also Kind::activation, and `gridctl patrol`.
+//
+// An actor that ends is started again at once. If it keeps ending right after its start, the supervisor
+// logs a warning and pauses for up to 1 s.
+//
+// When a cluster starts, the first placement of a count above one waits up to 3 s for the configured or
+// discovered members. A member that joins later gets none of the running actors. A failover never waits.
 #ifndef GRID_GRID_ACTOR_PATROL_H_
 #define GRID_GRID_ACTOR_PATROL_H_
 

@@ -14,6 +14,15 @@
 //   Placement::Random().With("disk", "ssd")           "with(disk=ssd)"
 //   Placement::Spread().Isolated()                    "isolated(spread)": in a process of its own
 //
+// The metrics of the load are processor, memory, requests, messages, bytes and actors. A numeric attribute
+// of that name takes precedence. Beside chooses among its members as Spread does, and fails if there is
+// none.
+//
+// With Spread, a hash of the name chooses the member for a start by a call. From 100 actors on, explicit
+// starts use cached numbers, so they can be uneven.
+//
+// A kind's placement also holds for starts by clients, and by members without the kind.
+//
 // A plain value. ToString and Parse are inverses, but Parse accepts keywords in any letter case.
 // Place is a pure function. Any thread.
 #ifndef GRID_GRID_ACTOR_PLACEMENT_H_

@@ -20,6 +20,8 @@
 // asks for a retry. A retry sends the same batch, even to Recipients that already have it. On a
 // topic (Publisher) a retry goes only to the subscribers that were not reached, under the same
 // number. If no subscriber was contacted before, the batch gets a new number.
+// A subscriber that drops repeated numbers thus gets each item once. A retry waits for a failed subscriber
+// that is away, and leaves it out once it is no receiver. A job that then has no group goes to any worker.
 //
 // Any thread, but the destructor must run on a thread that runs `io`, or while none does. The
 // destructor abandons the remaining items, and logs that. Completions run on their associated executor, otherwise
@@ -99,7 +101,8 @@ struct ProducerOptions {
   // Decides what happens to a failed batch. Called on the thread of `io`. An exception is logged,
   // and counts as FailAndStop. Null: FailAndStop, so that no later item overtakes a failed one.
   // It is also asked when a batch would fail only for subscribers that are away. FailAndContinue then
-  // passes them, and after any other decision the batch keeps waiting.
+  // fails the batch, which stays queued for them. After any other decision, or without this function, it
+  // keeps waiting within the policy's deadline.
   std::function<ProducerDecision(const BatchFailure& failure)> on_failure = nullptr;
   // How long Stop goes on sending the items that are left; 0 to a day.
   std::chrono::milliseconds drain{30'000};

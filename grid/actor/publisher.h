@@ -16,11 +16,13 @@
 // of each group below the path (Routing::All, OnePerNextSegment), and when a subscriber counts as
 // reached (CallPolicy::acknowledge). Subscribers see the numbers (Sender::publication,
 // SequenceCheck).
+// With Selector::Where, the node follows all changes below the path, and filters them itself.
 //
 // Delivery: OK means that each receiver has handled the message, without an error or exception. Any
 // other outcome is an error that names the receiver, and the others still get the message.
-// grid/docs/topics.md says which subscribers are receivers. A publication to groups needs one: without
-// any it waits for CallPolicy::hand_over, and then fails with kNotFound.
+// grid/docs/reference/guarantees.md says which subscribers are receivers. A publication to groups needs
+// one. Without any it waits for CallPolicy::hand_over, or with `wait_for_holder` until the deadline. It
+// then fails with kNotFound, not sent.
 //
 // Order: messages are numbered in the order in which one thread calls Publish, and each subscriber
 // gets them in the order of their numbers, even with retries. Many are in flight at a time, but a
@@ -31,7 +33,14 @@
 //
 // Slow subscribers: by default a slow subscriber delays all others once it is `max_under_way`
 // messages behind, each at most until the policy's deadline. If the acknowledgement level is below
-// kProcessed, only a full mailbox causes a delay. The wait for a full mailbox or connection uses no attempt (grid/docs/topics.md has the exceptions).
+// kProcessed, only a full mailbox causes a delay, and only for the topics that it subscribes to.
+//
+// The wait for a full mailbox or connection uses no attempt, and fails with kResourceExhausted at the
+// deadline. A publication does not wait in these cases:
+//   - The policy has one attempt, sets `deduplicate`, or turns `retry_rejected` off.
+//   - Another subscriber of the group can take the message.
+//   - The mailbox drops messages when it overflows.
+//
 // PublisherOptions::slow avoids the delay for all slow subscribers. Each subscriber then has a queue
 // of its own, and still gets the messages in order:
 //
@@ -104,7 +113,8 @@ struct PublisherOptions {
   // queue, and its report counts these subscribers as `reached`. `max_queue_bytes` and `max_behind`
   // then limit each subscriber's queue. `max_queue` limits the publications that wait for the
   // directory to list the subscribers. `max_under_way` has no effect, and a publication can't be
-  // cancelled.
+  // cancelled. Messages in flight are never dropped. PublisherStats::missed and given_up count the losses,
+  // and the publisher logs the handlers' errors.
   Slow slow = Slow::kWaitFor;
   size_t max_behind = 1'000;  // messages; 1 to 1,000,000
 

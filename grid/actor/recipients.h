@@ -15,10 +15,13 @@
 // An unreachable target is skipped until the directory reports a change to it, its member
 // reconnects, or it responds to another message. If that leaves no target, all are tried. Targets
 // marked kDraining are skipped as well, but a selector of names uses them if it has no others.
+// Otherwise a single target is chosen as in a PeerGroup.
 //
 // A message for a single target that was not sent waits, within its deadline, while a target can be
 // expected; CallPolicy::hand_over has the cases. A message for several targets waits while the
 // directory can't list them all, and is never sent to only a part of them for that reason.
+// With a `hand_over` of 0 it fails with kUnavailable, not sent. An unreachable target among several uses up
+// its attempts, and fails in the results.
 //
 // Copies are the same handle. They may outlive the system: calls then fail with
 // kFailedPrecondition, not sent. Any thread. Completions run on their associated executor,
@@ -28,7 +31,7 @@
 // error carries the worst delivery class of all attempts (DeliveryOf).
 //
 // With CallPolicy::deduplicate, a call that may have been executed is retried only with the member
-// that remembers it, and cancellation does not reach the target.
+// that remembers it, and never waits for a new holder. Cancellation does not reach the target.
 //
 // An operation fails with kInvalidArgument, not sent, if the selector, routing or policy is out of
 // range or does not suit the operation, or if it needs a response while the acknowledgement level

@@ -53,10 +53,20 @@ struct CallPolicy {
   //     that hosts its kind leave;
   //   - while the directory is incomplete after a failover, or unreachable;
   //   - while the members that host its kind are still joining;
-  //   - while its holder is stopping, or the holder's member is unreachable, unless `attempts` is 1
-  //     or the message is a Gather or a Send to several targets.
-  // Waiting is not an attempt. A message to a name that never had a holder fails at once. Up to 49
-  // days; 0: a message waits only with `wait_for_holder`.
+  //   - for this long after the directory is complete, if a supervisor has yet to start the actor. A node
+  //     without the kind can't know the count, so it waits for any numeric key, such as <path>/99;
+  //   - while this node has just started and does not know the members, even if this option is 0;
+  //   - while its holder is stopping, or its member is stopping, unreachable or suspect, unless
+  //     `attempts` is 1 or the message is a Gather or a Send to several targets.
+  // Waiting is not an attempt. A message fails at once with kNotFound if no call can start its target, and
+  // the name never had a holder or has been free for longer. It fails with the error of the start if the
+  // kind refuses that, or its placement fits no host. Up to 49 days; 0: a message waits only with
+  // `wait_for_holder`.
+  //
+  // Messages that have waited leave together, and may overflow the mailbox. With `retry_rejected` they are
+  // sent again after a pause, without using an attempt, as long as the actor makes progress. That does not
+  // cover those that kDropOldest has dropped. After a failover or a restart, they also wait for room in
+  // their connection.
   std::chrono::milliseconds hand_over{10'000};
   // Makes a message wait for a holder until its deadline, even if the name never had one.
   bool wait_for_holder = false;

@@ -5,6 +5,9 @@
 // An operation is retried at the next endpoint while etcd is unavailable. It ends within 30 s, which
 // include its wait behind others (EtcdOptions::max_requests). Up to 1 GiB of states wait; further
 // ones give kResourceExhausted.
+// Raise max_requests if many actors save to a slow etcd at once. A write that takes more than 5 s is
+// retried, and can fail a stop hook. Cancelling an operation ends its retries, but does not withdraw it
+// from a store that works.
 //
 // An operation fails with kPermissionDenied if the prefix belongs to another cluster (EtcdOptions::cluster).
 //

@@ -64,6 +64,8 @@ class StateStore {
   }
   // Like a Save of "no state": the next Load gives nullopt. A small record with the epoch stays, so
   // earlier holders remain fenced off. kUnimplemented if the store does not override StartErase.
+  // The record is one key with a value of under 40 bytes in etcd, or one file and two folders. etcd keeps
+  // the erased state in its history until it compacts.
   template <typename Token = asio::use_awaitable_t<>>
   auto Erase(Name name, uint64_t epoch, Token&& token = Token()) {
     return internal::Initiate<Token, absl::Status>(token, &StateStore::StartErase, this,
@@ -92,9 +94,32 @@ std::shared_ptr<StateStore> MakeMemoryStateStore();
 // In an isolated actor's process, a folder that its member has open must be that very folder: nothing is
 // made, and loads and saves fail with kUnavailable while the path leads to another.
 //
-// The stores of one folder share four threads. In a member's process, loads and saves fail with kUnavailable
-// while the path leads to another folder than at the cluster's other members. NodeOptions::may_differ turns
-// that off.
+// The stores of one folder share four threads. "alice" and "Alice" have separate states even if the folder
+// ignores letter case. The later spelling then uses a subfolder, which is not found after a move to a file
+// system that tells case apart.
+//
+// The folder gets a random id in its file !id, unless it has one or is read-only. Overwriting that file
+// makes it another folder. Loads and saves fail with kUnavailable while the path leads to another folder
+// than the one that was opened. Only a store that is refused, or still empty and unused, takes the new
+// folder. That folder must have an id, or be the root of another file system. The start of an isolated
+// actor counts as a use, and such an actor needs a restart after a refusal.
+//
+// Before its first load, a member compares the id with those of the other members. The cluster's folder is
+// the one with the most states, counted up to 100, and among equals the oldest member's. Any other folder
+// gives kUnavailable until the right one is mounted, even if the other members stop.
+// NodeOptions::may_differ turns that off.
+//   - A member judges only by those that have a kind in common with it. One without kinds judges by the
+//     others without kinds.
+//   - A member that began alone with an empty folder refuses it once a member with more states joins, even
+//     if those are stale. It then needs a restart. Isolated actors may still use the empty folder.
+//   - A folder that several members use stays in use. If a member joins with more states in another folder,
+//     both serve, and `gridctl status` reports that.
+//   - If !id is deleted while members start and stop, all may refuse the folder until one restarts.
+//   - Only the first 8 folders of a process are compared, with paths of up to 255 bytes.
+//
+// A member reads the id again every few seconds, and logs a change. No call, save or stop waits for that
+// read. If a FUSE daemon never responds to it, the kernel keeps the ended process until the mount is
+// aborted.
 absl::StatusOr<std::shared_ptr<StateStore>> MakeFolderStateStore(const std::string& folder);
 
 }  // namespace grid

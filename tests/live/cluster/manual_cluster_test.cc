@@ -110,7 +110,6 @@ TEST(ManualCluster, ACallStartsAnActor) {
   EXPECT_TRUE(node.Stop().ok());
 }
 
-// [actor-gather]
 // Adds 1 to every running actor below shop/shard, and returns the sum of their totals.
 absl::StatusOr<int64_t> AddToAll(grid::Node& node) {
   const grid::Selector shards = grid::Selector::Under(*grid::Path::Parse("shop/shard"));
@@ -126,11 +125,9 @@ absl::StatusOr<int64_t> AddToAll(grid::Node& node) {
     sum += *result.value;
   }
 }
-// [actor-gather]
 
 TEST(ManualCluster, GatherReachesTheActorsThatAreKeptRunning) {
   grid::Node node({.local = FreeName(), .manager = {.log = NullLog()}});
-  // [actor-keep-running]
   // Every member runs this code, and the cluster as a whole has three shards.
   node.KeepRunning("shop/shard", 3, [] { return std::make_unique<Counter>(); });
   absl::Status status = node.Start();
@@ -138,7 +135,6 @@ TEST(ManualCluster, GatherReachesTheActorsThatAreKeptRunning) {
     // The call waits until the supervisor has started this shard.
     status.Update(node.To(shard).CallBlocking(kAdd, {.by = 10}).status());
   }
-  // [actor-keep-running]
   ASSERT_TRUE(status.ok()) << status;
   const absl::StatusOr<int64_t> sum = AddToAll(node);
   ASSERT_TRUE(sum.ok()) << sum.status();

@@ -36,7 +36,6 @@ constexpr grid::MessageType<int64_t, int64_t> kAdd{"demo.add"};
 
 // --- The actor ---
 
-// [actor-state]
 class Counter final : public grid::Actor {
  public:
   explicit Counter(std::shared_ptr<grid::StateStore> store) : store_(std::move(store)) {
@@ -62,7 +61,6 @@ class Counter final : public grid::Actor {
   const std::shared_ptr<grid::StateStore> store_;
   int64_t count_ = 0;
 };
-// [actor-state]
 
 grid::NodeOptions Options(std::string local, std::vector<std::string> members) {
   grid::NodeOptions options{.local = std::move(local), .members = std::move(members)};

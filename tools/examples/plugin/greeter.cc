@@ -1,13 +1,12 @@
 // A plugin for gridnode, with a handler and a kind of actors (grid/docs/plugins.md).
 //
-//   mkdir -p plugins/shop && cp greeter.so plugins/shop
+//   install -D -t plugins/shop libgreeter.so
 //   gridnode --local 127.0.0.1:7420 --plugins plugins
 //   gridctl call greet --payload '"Ada"' --remote 127.0.0.1:7420
 //   gridctl ask shop/visits/ada 1 --type visit --remote 127.0.0.1:7420
 #include <memory>
 #include <string>
 
-// [plugin]
 #include "grid/plugin.h"
 #include "handlers/single_handler.h"
 
@@ -26,6 +25,7 @@ class Visits : public grid::Actor {
   int count_ = 0;
 };
 
+// [plugin]
 absl::Status AddGreeter(grid::Node& node, const std::string& realm) {
   node.Host(realm + "/visits", [] { return std::make_unique<Visits>(); });
   return kGreet.Register(node.manager(), [realm](const std::string& name) {

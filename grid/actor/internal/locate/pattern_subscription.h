@@ -1,6 +1,11 @@
 // PatternSubscription: what all topics of one node know about one registration of a subscription to a pattern.
 // BacklogShare: one topic's part of the bytes that are queued for it after its end.
 //
+// Once a member has responded that the subscriber is gone, as after a crash and a restart, a node keeps at
+// most max_queue_bytes for it in all topics together. It misses further messages, but kGiveUp does not
+// evict it for that. A moving or slow subscriber has that limit in each topic. So does the subscriber of a
+// silent member, which may only be frozen or cut off. Its messages stay until the policy's deadline.
+//
 // Any thread, except for a BacklogShare, which belongs to its publisher.
 #ifndef GRID_GRID_ACTOR_INTERNAL_LOCATE_PATTERN_SUBSCRIPTION_H_
 #define GRID_GRID_ACTOR_INTERNAL_LOCATE_PATTERN_SUBSCRIPTION_H_

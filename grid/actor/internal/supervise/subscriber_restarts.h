@@ -1,5 +1,7 @@
 // SubscriberRestarts: starts an on-call subscriber again that the library has stopped, because a publication
 // would not. It repeats a failed start until the actor runs, or has run and ended on purpose.
+// The pauses grow to 16 s. After a minute the log says that publications now skip the actor. The member
+// then tries every 5 min and at each reload, until it stops.
 //
 // A call on any member may start the actor meanwhile, so a watch follows the names that are down.
 //
