@@ -116,7 +116,7 @@ void TakeApart(Stream& stream, HostConnection* out, boost::system::error_code* e
 // Runs the rest of the handshake as for a connection of Manager::Listen: the response to the
 // upgrade request (101, or 400, 403, 426 with one line of text), then Connect and its checks. It
 // has Timeouts::handshake from now, and counts in the same statistics. If the host has upgraded the
-// stream, a refusal is a close frame with code 1008.
+// stream, a refusal is a close frame with code 1008. The checks include the token and Origin.
 //
 // `request` is the upgrade request that the host has read; one with a body is refused. If the host
 // has responded to it already, it is checked again here, the token included. `leftover` are bytes

@@ -17,8 +17,9 @@
 // everything on one thread of its own uses StopAsync to learn when the stop is complete.
 //
 // A Manager belongs to the process that starts it. In a child that is forked later, functions that
-// can fail do so at once with kFailedPrecondition, and the others do nothing: make a Manager after
-// fork().
+// can fail do so at once with kFailedPrecondition, and the others do nothing. The same holds for its
+// connections and streams. The child has none of the sockets, and none of the signal handlers of
+// Serve. It may create managers, or start one that was not started before the fork.
 #ifndef GRID_GRID_MANAGER_H_
 #define GRID_GRID_MANAGER_H_
 
@@ -78,6 +79,10 @@ class Manager final : public Registrar {
   // kInvalidArgument if ManagerOptions::tls asks for TLS but the connections would be plaintext, or
   // if the address is beyond loopback and callers need no credentials (ManagerOptions::insecure).
   // May be called for several addresses. kFailedPrecondition before Start, and for a client.
+  //
+  // The listener creates the file of a Unix socket, and removes it when it stops. It replaces a socket
+  // on which no process listens, but no other file. Caller::address is then such as
+  // "unix:pid=4711,uid=1000".
   absl::StatusOr<uint16_t> Listen(const std::string& address = {});
 
   // Start and Listen in one. Peers are dialled only once the address is bound: if it is taken, for
@@ -102,9 +107,21 @@ class Manager final : public Registrar {
   // rejected, so they may be retried elsewhere; `goaway` peers (grid/docs/internals/protocol.md) are told,
   // and make none. Running handlers are told (RequestContext::draining). Once they have finished,
   // or after `limit` (0 to 49 days), everything stops as with StopAsync, which calls `stopped`. The
-  // drain does not wait for our own calls, which go on meanwhile. Connections are still made, unless a
-  // server with a drain delay closes its listeners (grid/docs/stopping.md). A second Drain only adds its
+  // drain does not wait for our own calls, which go on meanwhile. A second Drain only adds its
   // `stopped`; Stop and StopAsync cut the drain short.
+  //
+  // Version 1 peers are not notified, so their calls that cross the close fail as disconnected. Calls
+  // with wait_for_ready wait for the next connection, also at a client that connects during the drain. A
+  // client may move to another server before the drain ends (ManagerOptions::move_on_drain).
+  //
+  // Running calls can still call their own node if they pass their context as `parent`, and the drain
+  // waits for these nested calls. Other calls to the own node are rejected.
+  //
+  // Connections are still made, unless the server has a drain delay. It then closes its own listeners,
+  // so that a balancer without health checks, such as nginx, passes over it. For a node with a
+  // directory, that is the last step of its stop. A server with listed peers, other members or
+  // allow_join goes on listening, and so do the admin port and a SharedListener. Without a listener,
+  // clients can't renew their credentials.
   void Drain(std::chrono::milliseconds limit, absl::AnyInvocable<void()> stopped);
 
   // Makes `host` a member: connections from it are accepted, and it is dialled if the rule says so

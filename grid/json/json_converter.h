@@ -1,5 +1,5 @@
 // JsonConverter: converts between JSON and the payloads that a Schema describes, whatever their
-// format is. grid/docs/http.md, "JSON", has the mapping.
+// format is. grid/docs/reference/formats.md, "JSON", has the mapping.
 //
 //   absl::StatusOr<JsonConverter> converter = JsonConverter::Make(SchemaOf<Item>());
 //   absl::StatusOr<Buffer> payload = converter->FromJson(R"({"count": 2})");

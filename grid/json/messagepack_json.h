@@ -1,4 +1,5 @@
-// Converts between JSON and MessagePack by a Schema. grid/docs/http.md, "JSON", has the mapping.
+// Converts between JSON and MessagePack by a Schema.
+// grid/docs/reference/formats.md, "JSON", has the mapping.
 //
 // `types` is Schema::types, and has passed CheckTypes. Errors are kInvalidArgument, and name the
 // field. Pure functions.

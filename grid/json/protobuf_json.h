@@ -1,5 +1,8 @@
 // ProtobufJson: converts one type of Protocol Buffers message to and from JSON, by the mapping of
 // libprotobuf. It needs only the type's descriptors. Any thread.
+//
+// The library of Protocol Buffers checks the values, and its new releases accept a day that the month
+// does not have. A google.protobuf.Any may hold any message that the server has linked.
 #ifndef GRID_GRID_JSON_PROTOBUF_JSON_H_
 #define GRID_GRID_JSON_PROTOBUF_JSON_H_
 

@@ -1,4 +1,4 @@
-// StopInOrder: all steps of Node::Stop (grid/docs/stopping.md, "The steps of a stop").
+// StopInOrder: all steps of Node::Stop (grid/docs/reference/guarantees.md, "The steps of a stop").
 #ifndef GRID_GRID_NODE_ORDERLY_STOP_H_
 #define GRID_GRID_NODE_ORDERLY_STOP_H_
 

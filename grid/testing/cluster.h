@@ -4,6 +4,10 @@
 // The test owns it. Everything happens inside RunFor, RunUntil and Drain. The handlers of the
 // worker pool run there too, and may block: each has a thread, but no two threads run at the same
 // time (grid/testing/handler_threads.h), so that handlers and test may share variables.
+// The kit is their worker_executor, so HandlerLimits apply, but automatic limits on threads do not. A
+// handler that blocks on something outside the kit, such as std::this_thread::sleep_for, takes real
+// time. Asio's steady timers on io() follow the virtual clock. They also expire by real time, so they
+// are not exactly repeatable.
 //
 //   grid::testing::Cluster cluster({.nodes = 2, .seed = 7, .setup = RegisterHandlers});
 //   ASSERT_TRUE(cluster.StartAll()) << cluster.LogText();

@@ -12,6 +12,7 @@
 //
 // The same seed gives the same run. One thread, as a Cluster. cluster().LogText() has the logs of all
 // nodes. With GRID_LOGS=1 in the environment, they and the story also go to standard error.
+// GRID_DIGEST=1 prints a digest of the run (tests/README.md). A client with a random name changes it.
 #ifndef GRID_GRID_TESTING_SIMULATION_H_
 #define GRID_GRID_TESTING_SIMULATION_H_
 
@@ -46,7 +47,8 @@ struct SimulationOptions {
   // How much the rates of two clocks may differ: 0.1 is 10%.
   double drift = 0.05;
   // The options of each member. The simulation sets the names and the clocks, and adds the members.
-  // It has no TLS and no threads, and logs a warning if such options are set.
+  // They apply after `adjust`, including access rules, interceptors and timeouts. Options for TLS and
+  // threads, and unreadable files, are ignored with a warning.
   NodeOptions node = {};
   std::function<KindTable()> kinds = nullptr;  // that each member hosts; null: none
   // The nodes that start at once and list each other. Empty: all. Start adds the others.

@@ -10,6 +10,8 @@ import pytest
 import grid
 from programs import BIN, LIMIT, ROOT, Program, free_address, gridnode, script, until
 
+EXAMPLES = ROOT / "tools/examples/python"
+
 
 def blocks(page, fence, address):
     found = re.findall(rf"^```python {fence}\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S)
@@ -25,48 +27,58 @@ def has_members(address, cluster, count):
 @pytest.mark.parametrize("page", ["grid/docs/python.md"])
 def test_the_examples_of_a_page(page):
     address = free_address()
-    with script(blocks("grid/docs/python.md", "server", address)):
+    with Program(sys.executable, EXAMPLES / "stock.py", address):
         assert has_members(address, "shop", 1)
         with script(blocks(page, "client", address)) as client:
             status, output = client.result()
             assert status == 0, output
 
 
-def test_the_pipeline_of_the_manual(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_counter_of_the_manual(tmp_path, monkeypatch):
     address = free_address()
-    plugin, member, feeder = (blocks("grid/docs/python.md", fence, address)
-                              for fence in ("plugin", "member", "feeder"))
-    assert (plugin + member + feeder).count("\n") < 50
+    interface, member, caller = (blocks("grid/docs/python.md", fence, address)
+                                 for fence in ("counter", "counter-member", "counter-caller"))
+    monkeypatch.chdir(tmp_path)
+    for total in "2", "4":
+        with script(interface + member) as server:
+            assert has_members(address, "", 1)
+            with script(interface + caller) as client:
+                status, output = client.result()
+                assert status == 0 and total in output.splitlines(), output
+            server.terminate()
+            assert server.wait(LIMIT) == 0
+
+
+def test_the_pipeline(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    address, folder = free_address(), EXAMPLES / "pipeline"
     (tmp_path / "code/shop").mkdir(parents=True)
-    (tmp_path / "code/shop/totals.py").write_text(plugin)
+    (tmp_path / "code/shop/totals.py").write_text((folder / "code/shop/totals.py").read_text())
     monkeypatch.chdir(tmp_path)
     for totals in ["3", "5", "7"], ["10", "10", "14"]:
-        with script(member) as server:
+        with Program(sys.executable, folder / "member.py", address) as server:
             assert has_members(address, "", 1)
-            with script(feeder) as client:
+            with Program(sys.executable, folder / "feeder.py", address) as client:
                 status, output = client.result()
                 assert (status, [line for line in output.splitlines() if line.isdigit()]) == (0, totals), output
             server.terminate()
             assert server.wait(LIMIT) == 0
 
 
-def test_the_store_of_the_manual():
+def test_the_replicated_store():
     pytest.importorskip("numpy")
-    shelf, trainer = (blocks("grid/docs/python.md", fence, "") for fence in ("shelf", "trainer"))
-    assert (shelf + trainer).count("\n") < 40
     addresses = [free_address() for _ in range(4)]
     with contextlib.ExitStack() as stack:
         for address in addresses[1:]:  # one is down
-            stack.enter_context(script(shelf, address))
+            stack.enter_context(Program(sys.executable, EXAMPLES / "shelf.py", address))
         group = grid.Client(addresses[1:]).group()
         until(lambda: all(type(one) is grid.NotFound for one in group.gather(grid.Handler(2), "").values()))
-        with script(shelf.partition("node, ")[0] + trainer, *addresses) as client:
+        with Program(sys.executable, EXAMPLES / "trainer.py", *addresses) as client:
             status, output = client.result()
             assert status == 0, output
 
 
 def test_ping_and_pong():
-    one, two, folder = free_address(), free_address(), ROOT / "tools/examples/python"
+    one, two, folder = free_address(), free_address(), EXAMPLES
     with Program(sys.executable, folder / "member.py", one, two) as first, \
             Program(sys.executable, folder / "member.py", two, one) as second:
         assert has_members(one, "game", 2)

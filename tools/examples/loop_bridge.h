@@ -1,5 +1,12 @@
 // LoopBridge passes functions and completions from a manager's threads to a foreign event loop, such as
-// libuv's. grid/docs/embedding.md has the order of a shutdown.
+// libuv's. A handler uses RegisterStarter, and posts its request and its reply.
+//
+// Shut down in this order:
+//   1. Stop starting calls, also from completions, and call ShutDown, which drains the manager. Do not
+//      call Stop on the loop: it would wait for any handler that waits for the loop.
+//   2. Keep the loop running. Handlers respond, and the remaining calls complete with an error.
+//   3. In `close_loop`, close the wakeup handle and end the loop.
+//   4. Destroy the manager, and then the bridge and the objects that the completions use.
 #ifndef GRID_TOOLS_EXAMPLES_LOOP_BRIDGE_H_
 #define GRID_TOOLS_EXAMPLES_LOOP_BRIDGE_H_
 

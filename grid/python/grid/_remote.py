@@ -178,6 +178,10 @@ def remote(interface: Callable[..., Interface], to: object, **options: Any) -> I
 
     That is a Client, any server of a Group, Recipients, or a Node with the option `topic`. The other `options` are
     those of its calls, such as `timeout`. With the `aio` of a target, or with `async def`, the calls are awaited.
+
+    Recipients are one actor, or all with grid.gather. A topic takes only functions that return None. The only
+    streams of a Group are the uploads of grid.quorum. If a function has streams in both directions, a second
+    thread or task writes the caller's items. The calls are never idempotent or ordered.
     """
     if not isinstance(to, _BLOCKING + _ASYNC):
         raise TypeError(f"to: expected a Client, a Group, Recipients or a Node, not {type(to).__name__}")

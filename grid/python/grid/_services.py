@@ -23,7 +23,10 @@ def serve(node: Node, interface: Callable[..., Interface], service: Interface, *
 
 
 def implements(interface: type) -> Callable[[Class], Class]:
-    """Decorates a subclass of Actor, whose messages are then the functions of `interface`."""
+    """Decorates a subclass of Actor, whose messages are then the functions of `interface`.
+
+    The functions also get the publications of the topics that the actor subscribes to.
+    """
     def add(actor: Class) -> Class:
         if Actor not in getattr(actor, "__mro__", ()):
             raise TypeError(f"implements: expected a subclass of grid.Actor, not {actor!r}")

@@ -1,4 +1,9 @@
-"""Prints the interfaces of a running server as typed classes, for grid.remote and grid.serve."""
+"""Prints the interfaces of a running server as typed classes, for grid.remote and grid.serve.
+
+Each class also gets a twin with `async def`, such as AsyncChunks. The server needs a Node or an Admin, and
+the caller the action `status`. The words after the server are options of grid.Client. A function is left out,
+with a message, if it has a multimap or a parameter that Python can't name.
+"""
 
 import argparse
 import builtins

@@ -6,13 +6,11 @@
 #include <memory>
 #include <string>
 
+#include "grid/http_calls.h"
+#include "grid/node.h"
 #include "grid/serve.h"
 #include "handlers/single_handler.h"
 #include "handlers/stream_handler.h"
-
-// [http-server]
-#include "grid/http_calls.h"
-#include "grid/node.h"
 
 struct Item {
   std::string name;
@@ -44,10 +42,11 @@ absl::Status Offer(grid::Node& node, const std::map<std::string, int32_t>& stock
     return written;
   }));
   node.Host("shop/cart", [] { return std::make_unique<Cart>(); }, {kAdd});  // declares kAdd
+  // [http-server]
   status.Update(grid::EnableHttpCalls(node));
+  // [http-server]
   return status;
 }
-// [http-server]
 
 int main(int argc, char** argv) {
   const std::map<std::string, int32_t> stock = {{"apple", 10}, {"pear", 4}};

@@ -41,7 +41,6 @@ using asio::ip::tcp;
 using grid::HandlerId;
 using std::chrono::steady_clock;
 
-// [minio-handlers]
 // The fields have the names that MinIO sends. Those that this server does not need are skipped.
 struct LockRequest {
   std::string id;
@@ -60,7 +59,6 @@ constexpr LockHandler kWriteLock{HandlerId{1}}, kReadLock{HandlerId{2}};
 constexpr LockHandler kWriteUnlock{HandlerId{3}}, kReadUnlock{HandlerId{4}}, kRefresh{HandlerId{5}};
 // On the route /minio/grid/v1, with the path of a drive as the subroute.
 constexpr grid::SingleHandler<grid::NoPayload, grid::NoPayload> kDriveInfo{HandlerId{9}};
-// [minio-handlers]
 
 // Thread-safe. A lock that is not refreshed expires, because its holder may have crashed.
 class LockTable {
