@@ -19,11 +19,11 @@ enum class ConnectionState { kUnconnected, kConnecting, kConnected, kConnectionE
 // "unconnected", "connecting", …
 std::string_view ConnectionStateName(ConnectionState state);
 
-// Totals since the manager was made, over all connections to one host, unless marked as gauges.
+// Totals since the manager was made, over all connections to one host. Gauges describe the current one.
 struct ConnectionStats {
   std::string host = {};
   ConnectionState state = ConnectionState::kUnconnected;  // gauge
-  uint64_t bytes_in = 0, bytes_out = 0;  // grid messages, without WebSocket framing
+  uint64_t bytes_in = 0, bytes_out = 0;  // with attachments, without WebSocket and TLS framing
   uint64_t messages_in = 0,
            messages_out = 0;               // grid messages, with those in a Merged, but without it
   uint64_t merged_in = 0, merged_out = 0;  // messages that travelled inside a Merged
@@ -40,7 +40,7 @@ struct ConnectionStats {
   uint64_t output_bytes = 0;  // gauge: encoded and not yet written
   uint64_t connects = 0;      // connections established
   uint64_t reconnects = 0;    // of these, after the first
-  std::chrono::nanoseconds round_trip{0};         // of the last answered connection ping
+  std::chrono::nanoseconds round_trip{0};  // of the last answered connection ping; 0: none yet
   std::chrono::milliseconds since_last_pong{-1};  // -1: none yet
   // What was dropped, refused or ignored, by reason ("late-response", "unknown-op", …), and how
   // connections ended ("close-bad-checksum", "close-ping-timeout", …). Reasons that never happened
@@ -54,21 +54,25 @@ struct HandlerStats {
   uint16_t handler = 0;  // HandlerId::value()
   std::string subroute = {};
   uint64_t calls = 0;                              // with those under way
-  uint64_t running = 0;                            // gauge: under way
-  uint64_t request_bytes = 0, response_bytes = 0;  // payloads, as they travelled
+  uint64_t running = 0;                            // gauge: a request until its handler responds
+  uint64_t request_bytes = 0, response_bytes = 0;  // payloads and attachments, as transmitted
   // Calls that failed, by status: "UNAVAILABLE". A call counts once, as soon as it has missed its
-  // deadline or was cancelled, even if its handler still runs.
+  // deadline or was cancelled, even if its handler still runs. A cancellation just before the deadline
+  // counts as DEADLINE_EXCEEDED: within 50 ms, and within a tenth of the call's age.
   std::map<std::string, uint64_t> errors = {};
   // From its arrival, or its sending, to its end; without calls that were refused or never left.
+  // A served request gets it when its handler responds. Handlers that take less than 2 µs on the I/O
+  // thread are sampled: every 16th call is timed, and represents the calls before it.
   Durations duration = {};
   // How long requests and streams waited for a worker, of those that need one.
   Durations queued = {};
   // Only in ActorStats::handlers, in place of `handler` and `subroute`.
   std::string kind = {}, message_type = {};
-  // Of calls that we serve: the duration without the wait for a worker.
+  // Of served calls that the handler completed: the duration without the wait for a worker.
   Durations in_handler = {};
   // Calls that were dropped or rejected before their handler started, by reason ("expired",
-  // "cannot-meet-deadline", …); of calls that we make, retries that the budget has prevented.
+  // "cannot-meet-deadline", …); of calls that we make, retries that the budget has prevented
+  // ("retry-budget").
   std::map<std::string, uint64_t> shed = {};
   // Gauges, of calls that we serve: those that wait in the scheduler, and how many may run at a time
   // by HandlerLimits or an automatic limit (0: neither applies).
@@ -80,7 +84,7 @@ struct HandlerStats {
 // Totals of one PeerGroup.
 struct PeerGroupStats {
   uint64_t hedges = 0;            // second attempts that began beside the first
-  uint64_t hedges_prevented = 0;  // by the budget
+  uint64_t hedges_prevented = 0;  // by the budget; once for each call, although it asks again
   uint64_t skipped = 0;           // times that calls, or streams, began to avoid a peer
   uint64_t dropped = 0;           // targets that uploads have dropped because they were too slow
   // Targets that have failed beside a successful quorum, including the dropped ones. As for the warning
@@ -95,6 +99,7 @@ struct IoThreadStats {
 
 struct ManagerStats {
   // Sums over all peers, and clients that have gone; host is ours, state meaningless.
+  // round_trip and since_last_pong are the maximum.
   ConnectionStats total = {};
   std::map<std::string, ConnectionStats> peers =
       {};                                        // by host; with the clients that are connected
@@ -107,7 +112,7 @@ struct ManagerStats {
   uint64_t worker_threads = 0;                   // gauge: of our own
   // Times that handlers began to wait because long ones kept all the threads that they may use.
   uint64_t workers_exhausted = 0;
-  // The Manager's own pool of buffers.
+  // The Manager's own pool of buffers. Bytes that the program keeps are neither in use nor retained.
   uint64_t buffer_bytes_in_use = 0;    // gauge
   uint64_t buffer_bytes_retained = 0;  // gauge: free, kept for reuse
   uint64_t buffers_taken = 0;
@@ -116,15 +121,17 @@ struct ManagerStats {
   // Gauge: days until our certificate expires, below 0 afterwards. Empty without a certificate.
   std::optional<double> certificate_days = {};
   // By handler and subroute: those of ours that were called, and those that we have called. Empty
-  // without ManagerOptions::count_calls.
+  // without ManagerOptions::count_calls. `called` has separate rows for the first 1,000 subroutes.
   std::vector<HandlerStats> served = {}, called = {};
-  // The sums of all clients that have gone: the part of `total` that is not in `peers`.
+  // The sums of all clients and unlisted members that have gone: the part of `total` that is not in
+  // `peers`. The metrics former_clients_* leave HTTP clients out.
   ConnectionStats former_clients = {};
   // Exceptions of completions and callbacks that were caught on the manager's own I/O threads.
   uint64_t callback_exceptions = 0;
   // Gauges: files of settings whose content is not in force, and warnings about those that are.
   uint64_t settings_not_applied = 0, setting_warnings = 0;
-  std::vector<std::string> setting_problems = {};  // a sentence for each of these
+  // A sentence for each of these, and for saturated I/O threads.
+  std::vector<std::string> setting_problems = {};
   // Calls of worker handlers that ran on the thread that had read them, and how often another thread
   // had to take over the I/O meanwhile (ManagerOptions::inline_short_handlers).
   uint64_t inline_calls = 0, io_thread_takeovers = 0;
@@ -140,6 +147,9 @@ struct ManagerStats {
   uint64_t stuck_handlers = 0;  // gauge: the calls of Manager::Stuck
   // Gauge: I/O threads that have finished no event for 10 s. A Node or an Admin checks them every
   // second. Otherwise only Manager::Stats does, and needs three calls to find one.
+  // The watchdog ignores pauses of the process. It also logs a node's blocked control thread, which does
+  // not affect readiness. A manager with both io_contexts and worker_executor has a watchdog only with a
+  // Node or an Admin. On the program's own io_context, only the library's events count as progress.
   uint64_t blocked_io_threads = 0;
   // Gauge: those of io_threads that use at least 90 % of a core, without their polls.
   uint64_t saturated_io_threads = 0;

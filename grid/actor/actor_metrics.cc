@@ -115,33 +115,42 @@ constexpr FieldMetric<ActorStats> kActors[] = {
      &ActorStats::location_limit},
     {{"actor_rebalanced", kCounter, "Actors moved to other members by rebalancing"},
      &ActorStats::rebalanced},
-    {{"actor_stop_hooks_failed", kCounter, "Stop hooks that failed, or were skipped or cancelled"},
+    {{"actor_stop_hooks_failed", kCounter,
+      "Stop hooks that failed, or were skipped or cancelled; alert on it, because each may be a "
+      "lost state"},
      &ActorStats::stop_hooks_failed},
     {{"actor_stuck", kGauge, "Actors whose handler still runs well past the deadline of its call"},
      &ActorStats::stuck},
-    {{"actor_revivals_waiting", kGauge, "Lost actors that wait to be started again"},
+    {{"actor_revivals_waiting", kGauge,
+      "Lost actors that wait to be started again; each host has all, so take the maximum and not "
+      "the sum; GridRevivalsFailing fires after 10 min"},
      &ActorStats::revivals_waiting},
-    {{"actor_kinds_failing", kGauge, "Kinds whose actors keep failing to start"},
+    {{"actor_kinds_failing", kGauge,
+      "Kinds whose actors keep failing to start; gridctl status and the console show each as a "
+      "problem, with its last error; the alert is GridActorStartsFailing"},
      &ActorStats::kinds_failing},
 };
 
 constexpr MetricFamily kResidentsByKind{"actor_residents_by_kind", kGauge,
-                                        "Actors and mailboxes, by kind"};
-constexpr MetricFamily kWaitingByKind{"actor_waiting_by_kind", kGauge,
-                                      "Messages queued in mailboxes, by kind"};
+                                        "Actors and mailboxes of the 100 largest kinds"};
+constexpr MetricFamily kWaitingByKind{
+    "actor_waiting_by_kind", kGauge,
+    "Messages queued in mailboxes, of the 100 kinds with the most"};
 
 constexpr HandlerFamilies kLetterFamilies = {
     .fields = {{
         {{"actor_letters", kCounter, "Messages that reached an actor, or failed before that"},
          &HandlerStats::calls},
         {{"actor_letters_running", kGauge, "Messages being handled"}, &HandlerStats::running},
-        {{"actor_letter_bytes", kCounter, "Bytes of messages"}, &HandlerStats::request_bytes},
-        {{"actor_answer_bytes", kCounter, "Bytes of responses"}, &HandlerStats::response_bytes},
+        {{"actor_letter_bytes", kCounter, "Bytes of the bodies of messages"},
+         &HandlerStats::request_bytes},
+        {{"actor_answer_bytes", kCounter, "Bytes of the bodies of responses"},
+         &HandlerStats::response_bytes},
     }},
     .errors = {"actor_letter_errors", kCounter,
                "Messages that got an error response or missed their deadline"},
     .duration = {"actor_handler_duration_seconds", kGauge,
-                 "Time that a message spent in its handler"},
+                 "Time until the handler of a message returned, even if it responded later"},
     .queued = {"actor_mailbox_duration_seconds", kGauge,
                "Time that a message spent in the mailbox"},
 };
@@ -199,7 +208,9 @@ constexpr FieldMetric<PublisherStats> kPublishers[] = {
     {{"publisher_republished", kCounter, "Publications sent again"}, &PublisherStats::republished},
     {{"publisher_reached", kCounter, "Subscribers reached, summed over publications"},
      &PublisherStats::reached},
-    {{"publisher_failed", kCounter, "Subscribers not reached, summed over publications"},
+    {{"publisher_failed", kCounter,
+      "Subscribers not reached, summed over publications; one that is away counts, even if the "
+      "message arrives later"},
      &PublisherStats::failed},
     {{"publisher_not_published", kCounter,
       "Publications that failed before any subscriber was contacted"},

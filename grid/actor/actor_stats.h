@@ -46,6 +46,9 @@ struct ActorStats {
   uint64_t actor_limit = 0;  // actors and mailboxes refused by max_actors
 
   // Letters from other processes.
+  // For max_deliveries, a frame of a topic stream counts once for each subscriber. With server
+  // interceptors or metadata from client interceptors, each of its messages does. That limit also bounds
+  // the subscribers of all incoming topic streams.
   uint64_t deliveries = 0;      // gauge: not answered yet
   uint64_t delivery_limit = 0;  // refused by max_deliveries
   uint64_t malformed = 0;
@@ -74,7 +77,10 @@ struct ActorStats {
   uint64_t handle_limit = 0;     // verbs that asked the directory because of max_handles
 
   // The messages that actors have begun, or that have failed here before that, by kind and message
-  // type. `queued` is the time in the mailbox, `duration` that in the handler. Pairs beyond the first 1,000 are summed as "*", "*".
+  // type. `queued` is the time in the mailbox, `duration` that in the handler.
+  // Pairs beyond the first 1,000 are summed as "*", "*". Messages that no actor has begun add pairs only
+  // up to 500. Once a kind has no actor here, its rows stay until 100 further kinds have ended. If it
+  // returns later, they restart at zero.
   std::vector<HandlerStats> handlers = {};
   // mailbox_letters by name, of the 100 names with most. Not a metric: names come and go.
   std::map<std::string, uint64_t> waiting_by_name = {};
@@ -83,14 +89,18 @@ struct ActorStats {
   uint64_t location_limit = 0;     // names evicted from it because of max_locations
   uint64_t rebalanced = 0;         // actors that Kind::rebalance has moved to other members
   uint64_t stop_hooks_failed = 0;  // including those that were skipped or cancelled
-  uint64_t stuck = 0;  // gauge: actors whose handler still runs 5 s after the deadline of its call
+  // Gauge: actors whose handler still runs 5 s after the deadline of a call, or of a send that waits for
+  // the handler. Timers, publications, sends that were acknowledged already and kept replies never count.
+  // Nor do mailbox loops and actors in processes of their own. Manager::Stuck lists no actors.
+  uint64_t stuck = 0;
   // The milliseconds past that deadline, of the 100 names with most. Not a metric.
   std::map<std::string, uint64_t> stuck_by_name = {};
   uint64_t revivals_waiting = 0;  // gauge: actors that Kind::revive has yet to start again
   uint64_t skipped_type = 0;      // publications that a subscriber of another type has skipped
   // Queued messages that were reported as OK and never arrived, once for each subscriber.
   uint64_t publications_lost = 0;
-  // Gauge: kinds whose last four starts here have failed, the last one within a minute.
+  // Gauge: kinds whose last four starts here have failed, the last one within a minute. A successful
+  // start removes a kind. kInvalidArgument does not count as a failure.
   uint64_t kinds_failing = 0;
 };
 

@@ -29,7 +29,8 @@ constexpr FieldMetric<DirectoryStats> kDirectory[] = {
      &DirectoryStats::connections},
     {{"directory_reused", kCounter, "Requests that reused a connection to etcd"},
      &DirectoryStats::reused},
-    {{"directory_registration_limit", kCounter, "Registrations refused: max_registrations"},
+    {{"directory_registration_limit", kCounter,
+      "Registrations refused: max_registrations, which is a Node's max_names"},
      &DirectoryStats::registration_limit},
     {{"directory_watch_limit", kCounter, "Watches refused: max_watches"},
      &DirectoryStats::watch_limit},
@@ -46,7 +47,8 @@ constexpr FieldMetric<DirectoryStats> kDirectory[] = {
     {{"directory_watches_silent", kCounter, "Watches restarted because etcd did not respond"},
      &DirectoryStats::watches_silent},
     {{"directory_subscriptions_unconfirmed", kCounter,
-      "Subscriptions that a publisher did not confirm in time"},
+      "Subscriptions that a publisher did not confirm in time, so they may have missed "
+      "publications; disconnected publishers and lagging watches on etcd are not covered"},
      &DirectoryStats::subscriptions_unconfirmed},
 };
 
@@ -64,7 +66,8 @@ constexpr FieldMetric<RegistryStats> kRegistry[] = {
     {{"registry_flushed", kCounter, "Registrations removed by a flush"}, &RegistryStats::flushed},
     {{"registry_coalesced", kCounter, "Watches whose reader was too slow"},
      &RegistryStats::coalesced},
-    {{"registry_entry_limit", kCounter, "Registrations refused: max_entries"},
+    {{"registry_entry_limit", kCounter,
+      "Registrations refused: max_entries, which is a Node's max_names"},
      &RegistryStats::entry_limit},
     {{"registry_session_limit", kCounter, "Sessions refused: max_sessions"},
      &RegistryStats::session_limit},

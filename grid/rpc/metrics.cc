@@ -17,16 +17,22 @@ namespace {
 using enum MetricKind;
 
 constexpr FieldMetric<ConnectionStats> kConnection[] = {
-    {{"bytes_in", kCounter, "Bytes of grid messages received"}, &ConnectionStats::bytes_in},
-    {{"bytes_out", kCounter, "Bytes of grid messages sent"}, &ConnectionStats::bytes_out},
+    {{"bytes_in", kCounter,
+      "Bytes of grid messages received, with attachments and without framing"},
+     &ConnectionStats::bytes_in},
+    {{"bytes_out", kCounter, "Bytes of grid messages sent, with attachments and without framing"},
+     &ConnectionStats::bytes_out},
     {{"messages_in", kCounter, "Grid messages received"}, &ConnectionStats::messages_in},
     {{"messages_out", kCounter, "Grid messages sent"}, &ConnectionStats::messages_out},
     {{"merged_in", kCounter, "Messages received inside a Merged"}, &ConnectionStats::merged_in},
     {{"merged_out", kCounter, "Messages sent inside a Merged"}, &ConnectionStats::merged_out},
-    {{"writes", kCounter, "Writes to the connection"}, &ConnectionStats::writes},
+    {{"writes", kCounter, "Writes to the connection, each of up to 16 WebSocket messages"},
+     &ConnectionStats::writes},
     {{"outgoing_requests", kGauge, "Requests waiting for a response"},
      &ConnectionStats::outgoing_requests},
-    {{"incoming_requests", kGauge, "Requests being served"}, &ConnectionStats::incoming_requests},
+    {{"incoming_requests", kGauge,
+      "Requests being served, except those that an I/O-thread handler serves at once"},
+     &ConnectionStats::incoming_requests},
     {{"outgoing_streams", kGauge, "Streams opened to the peer"},
      &ConnectionStats::outgoing_streams},
     {{"incoming_streams", kGauge, "Streams opened by the peer"},
@@ -40,7 +46,9 @@ constexpr FieldMetric<ConnectionStats> kConnection[] = {
     {{"compression_skipped", kCounter,
       "Payloads sent uncompressed because compression saved too little"},
      &ConnectionStats::compression_skipped},
-    {{"resets", kCounter, "Requests and streams that the peer cancelled while they ran"},
+    {{"resets", kCounter,
+      "Requests and streams that the peer cancelled while they ran, and streams on which it broke "
+      "the protocol"},
      &ConnectionStats::resets},
     {{"drained", kCounter, "Requests and streams of the peer that ended in a drain"},
      &ConnectionStats::drained},
@@ -65,7 +73,8 @@ constexpr MetricFamily kRefused{"refused", kCounter, "Incoming connections refus
 constexpr MetricFamily kIoThreadCpu{"io_thread_cpu_microseconds", kCounter,
                                     "CPU time of each I/O thread"};
 constexpr MetricFamily kCertificateDays{
-    "certificate_days", kGauge, "Days until this node's certificate expires; missing without one"};
+    "certificate_days", kGauge,
+    "Days until the earliest expiry in this node's certificate chain; missing without one"};
 
 // Families of their own: as one more peer they would count a client twice in a sum of rates.
 constexpr FieldMetric<ConnectionStats> kFormerClients[] = {
@@ -85,10 +94,13 @@ constexpr FieldMetric<ManagerStats> kManager[] = {
      &ManagerStats::handshakes_pending},
     {{"clients", kGauge, "Clients that are connected"}, &ManagerStats::clients},
     {{"draining", kGauge, "1 while this node is draining"}, &ManagerStats::draining},
-    {{"worker_queue", kGauge, "Handlers waiting for a worker"}, &ManagerStats::worker_queue},
-    {{"worker_threads", kGauge, "Threads for handlers that may block"},
+    {{"worker_queue", kGauge, "Handlers waiting for a worker, or at a concurrency limit"},
+     &ManagerStats::worker_queue},
+    {{"worker_threads", kGauge,
+      "Threads for handlers that may block, without those of a worker_executor"},
      &ManagerStats::worker_threads},
-    {{"workers_exhausted", kCounter, "Times that handlers began to wait: max_worker_threads"},
+    {{"workers_exhausted", kCounter,
+      "Times that handlers began to wait: max_worker_threads, or the system refused a thread"},
      &ManagerStats::workers_exhausted},
     {{"inline_calls", kCounter, "Calls of worker handlers that ran on the thread that read them"},
      &ManagerStats::inline_calls},
@@ -139,18 +151,21 @@ constexpr HandlerFamilies kServed = {
     .shed = {"rpc_server_shed", kCounter, "Calls dropped or rejected before their handler started"},
     .waiting = {"rpc_server_waiting", kGauge, "Calls that wait in the scheduler"},
     .concurrency_limit = {"rpc_server_concurrency_limit", kGauge,
-                          "Calls that may run at a time; 0 without a limit"},
+                          "Calls that may run at a time: the lowest of max_concurrent, the "
+                          "adaptive limit and the CPU limit; 0 without a limit"},
 };
 constexpr HandlerFamilies kCalled = {
     .fields = {{
-        {{"rpc_client_calls", kCounter, "Outgoing calls"}, &HandlerStats::calls},
+        {{"rpc_client_calls", kCounter, "Outgoing calls, with each retry and hedge"},
+         &HandlerStats::calls},
         {{"rpc_client_running", kGauge, "Outgoing calls in flight"}, &HandlerStats::running},
         {{"rpc_client_request_bytes", kCounter, "Request bytes sent"},
          &HandlerStats::request_bytes},
         {{"rpc_client_response_bytes", kCounter, "Response bytes received"},
          &HandlerStats::response_bytes},
     }},
-    .errors = {"rpc_client_errors", kCounter, "Outgoing calls that failed"},
+    .errors = {"rpc_client_errors", kCounter,
+               "Outgoing calls that failed, including those that were never sent"},
     .duration = {"rpc_client_call_duration_seconds", kGauge,
                  "Time from the sending of a call to its end"},
     .queued = {},

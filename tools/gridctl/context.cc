@@ -196,9 +196,15 @@ void AddContext(CLI::App& app, Command* chosen) {
       app.add_subcommand("context", "save options under a name, as defaults for later commands");
   command->footer(
       "Without NAME, lists all contexts and marks the current one with *. With NAME, makes it the\n"
-      "current context and adds the given options to it. The environment and the command line "
-      "take\n"
-      "precedence. GRIDCTL_CONTEXT selects a context for one shell; an empty value selects none.");
+      "current context and adds the given options to it:\n"
+      "  gridctl context shop --remote https://10.0.0.1:9000 --tls-ca ca.pem\n"
+      "The command line overrides the environment, which overrides the context. GRIDCTL_CONTEXT\n"
+      "selects a context for one shell; an empty value selects none.\n"
+      "\n"
+      "A context is the file gridctl/NAME.env in $XDG_CONFIG_HOME or ~/.config, with lines such\n"
+      "as GRIDCTL_REMOTE=URL. You may edit it: comments, quotes around a value and export are\n"
+      "allowed, and this command keeps the lines that it does not change. Repeating a variable\n"
+      "with another value is an error.");
   auto flags = std::make_shared<ContextFlags>();
   AddClientFlags(*command, &flags->client);
   // What is saved is what is typed.

@@ -86,7 +86,8 @@ std::shared_ptr<SettingFlags> AddSettingFlags(CLI::App& command) {
   auto flags = std::make_shared<SettingFlags>();
   AddClientFlags(command, &flags->client);
   command.add_flag("--all", flags->all,
-                   "apply to every member that is not down, one after the other");
+                   "apply to every member that is not down, one after the other; without a "
+                   "directory, to the node and its peers");
   AddJsonFlag(command, &flags->json, "print a JSON object for each node: member, said");
   return flags;
 }
@@ -118,9 +119,13 @@ int FailOperation(const absl::Status& status, const ClientFlags& flags) {
 
 void AddLogLevel(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand("log-level", "show or change a node's log level");
-  command->footer("The level stays in effect until the node reloads its settings.");
+  command->footer(
+      "The level stays in effect until the node reloads its settings.\n"
+      "The node must be a gridnode, or a program with an Admin.");
   const auto flags = AddSettingFlags(*command);
-  command->add_option("LEVEL", flags->level, "the new level; without one nothing changes")
+  command
+      ->add_option("LEVEL", flags->level,
+                   "debug, info, warning or error; without a level nothing changes")
       ->transform(CLI::IsMember(admin::LogLevels(), CLI::ignore_case));
   command->callback([=] {
     *chosen = [flags] {
@@ -135,7 +140,9 @@ void AddLogLevel(CLI::App& app, Command* chosen) {
 void AddReload(CLI::App& app, Command* chosen) {
   CLI::App* command =
       app.add_subcommand("reload", "make a node reload its settings, as SIGHUP does");
-  command->footer("Prints the changes that were applied, and those that need a restart.");
+  command->footer(
+      "Prints the changes that were applied, and those that need a restart.\n"
+      "The node must be a gridnode, or a program with an Admin.");
   const auto flags = AddSettingFlags(*command);
   command->callback([=] {
     *chosen = [flags] {

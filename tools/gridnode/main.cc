@@ -56,35 +56,34 @@ absl::Status CheckOwnFlags(const Flags& flags, LogSink& log) {
 }
 
 ProgramOptions Program(Flags* flags) {
-  return {
-      .name = "gridnode",
-      .description = "A node of the mesh that hosts the conformance service, and plugins.",
-      .defaults = {.isolated_actors = true},
-      .flags = {{.name = "--kinds",
-                 .value = &flags->kinds,
-                 .help = "kinds of actors to host: demo (echo, counter, sleeper and crasher)",
-                 .choices = {"demo"},
-                 .shown = true},
-                {.name = "--realm",
-                 .value = &flags->realm,
-                 .help = "first segment of the names of these actors",
-                 .needs = "--kinds",
-                 .shown = true},
-                {.name = "--compress",
-                 .value = &flags->compress,
-                 .help = "compress responses, with the first --dictionary if there is one",
-                 .shown = true},
-                {.name = "--http-calls",
-                 .value = &flags->http_calls,
-                 .help = "accept calls with HTTP and JSON on the node's own port",
-                 .shown = true},
-                {.name = "--plugins",
-                 .value = &flags->plugins,
-                 .help =
-                     "folder with a subfolder for each realm, whose shared objects add handlers "
-                     "and actors",
-                 .shown = true}},
-      .check = [flags](LogSink& log) { return CheckOwnFlags(*flags, log); }};
+  return {.name = "gridnode",
+          .description = "A node of the mesh that hosts the conformance service, and plugins.",
+          .defaults = {.isolated_actors = true},
+          .flags = {{.name = "--kinds",
+                     .value = &flags->kinds,
+                     .help = "kinds of actors to host: demo (echo, counter, sleeper and crasher)",
+                     .choices = {"demo"},
+                     .shown = true},
+                    {.name = "--realm",
+                     .value = &flags->realm,
+                     .help = "first segment of the names of these actors",
+                     .needs = "--kinds",
+                     .shown = true},
+                    {.name = "--compress",
+                     .value = &flags->compress,
+                     .help = "compress responses, with the first --dictionary if there is one; "
+                             "never for secrets",
+                     .shown = true},
+                    {.name = "--http-calls",
+                     .value = &flags->http_calls,
+                     .help = "accept calls with HTTP and JSON on the node's own port",
+                     .shown = true},
+                    {.name = "--plugins",
+                     .value = &flags->plugins,
+                     .help = "folder with a subfolder for each realm, whose shared objects add "
+                             "handlers and actors; without it, actors get one thread by default",
+                     .shown = true}},
+          .check = [flags](LogSink& log) { return CheckOwnFlags(*flags, log); }};
 }
 
 // Runs an actor in a process of its own, where this is one.

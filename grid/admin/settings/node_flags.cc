@@ -144,13 +144,14 @@ std::vector<Setting> ServerSettings(NodeOptions& node, AdminOptions& admin, LogL
           "name under which --admin may be reached, besides addresses and localhost; repeatable",
           {kSecurity}),
       Setting(kAdmin, "--max-metric-subroutes", &admin.max_metric_subroutes,
-              "/metrics sums the series of a handler that has more subroutes than this"),
+              "/metrics sums the series of a handler that has more subroutes than this; default: "
+              "no limit"),
       Setting(kAdmin, "--otlp", &admin.otlp,
               "export calls as OpenTelemetry spans to http://HOST:PORT, or to this file",
               {.inner = "AdminOptions::otlp"}),
-      Setting(kAdmin, "--otlp-one-of", &admin.otlp_one_of, "export one call in this many",
-              {.most = 1'000'000'000}),
-      Setting(kAdmin, "--log-level", &log_level, "debug, info, warning or error"),
+      Setting(kAdmin, "--otlp-one-of", &admin.otlp_one_of,
+              "export one call in this many; default: 1", {.most = 1'000'000'000}),
+      Setting(kAdmin, "--log-level", &log_level, "debug, info, warning or error; default: info"),
   };
   settings.append_range(internal::SettingsOf(node));
   settings.append_range(internal::SettingsOf(node.manager.limits));

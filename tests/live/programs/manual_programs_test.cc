@@ -9,6 +9,7 @@
 #include "tests/live/outside_program.h"
 #include "tests/live/tools_fixture.h"
 #include "tests/paths.h"
+#include "tests/unit/docs/generated_page.h"
 #include "tests/unit/docs/markdown.h"
 
 namespace grid::live {
@@ -18,7 +19,8 @@ using ::testing::HasSubstr;
 
 std::vector<std::string> Commands() {
   std::vector<std::string> scripts;
-  std::set<std::string> pages = {"README.md", "tools/examples/operating/README.md"};
+  std::set<std::string> pages = {"README.md", "tools/examples/blob_store/README.md",
+                                 "tools/examples/operating/README.md"};
   for (const auto& file : std::filesystem::recursive_directory_iterator(SourcePath("grid/docs"))) {
     if (file.path().extension() == ".md")
       pages.insert("grid/docs" / file.path().lexically_relative(SourcePath("grid/docs")));
@@ -94,7 +96,17 @@ TEST(ManualPrograms, ThePythonScriptPrintsWhatItSays) {
   EXPECT_NE(expected, "");
 }
 
-// Every option that programs.md names is one of the programs', and the other way round.
+TEST(GeneratedPages, CommandsAreCurrent) {
+  NeedProgram("python3");
+  const Result page = RunProgram(
+      {"env", "python3", SourcePath("tools/dev/commands_page.py"), std::string(kBinDir)});
+  ASSERT_EQ(page.status, 0) << page.err;
+  docs::ExpectCurrent(
+      "grid/docs/reference/commands.md", page.out,
+      "tools/dev/commands_page.py build/release/bin > grid/docs/reference/commands.md");
+}
+
+// Every option that programs.md names exists, and the generated pages name all that exist.
 TEST(ManualPrograms, OptionsAreThoseOfTheHelp) {
   const auto options = [](const std::string& text) {
     const std::regex option("--[a-z][a-z-]*");
@@ -113,10 +125,12 @@ TEST(ManualPrograms, OptionsAreThoseOfTheHelp) {
     EXPECT_THAT(shown.out, HasSubstr("Usage: gridctl"));
     help += shown.out;
   }
-  std::set<std::string> known = options(help);
-  known.erase("--help");
-  known.erase("--warm-up");  // for measurements only
-  EXPECT_EQ(options(docs::ReadSource("grid/docs/reference/programs.md")), known);
+  const std::set<std::string> known = options(help);
+  EXPECT_THAT(options(docs::ReadSource("grid/docs/reference/programs.md")),
+              ::testing::IsSubsetOf(known));
+  EXPECT_THAT(options(docs::ReadSource("grid/docs/reference/options.md") +
+                      docs::ReadSource("grid/docs/reference/commands.md")),
+              ::testing::IsSupersetOf(known));
 }
 
 }  // namespace

@@ -113,7 +113,9 @@ void AddAccess(CLI::App& app, Command* chosen) {
       ->required();
   command->add_option("ACTION", flags->action, "such as call, send or drain")->required();
   command->add_option("TARGET", flags->target, "such as 12/disks/a, Disk.Stat or shop/cart/1");
-  command->add_option("--role", flags->role, "the caller's role, if CALLER does not imply it")
+  command
+      ->add_option("--role", flags->role,
+                   "client, operator or member: the caller's role, if CALLER does not imply it")
       ->check(CLI::IsMember({"client", "operator", "member"}));
   command->callback([=] { *chosen = [flags] { return RunAccess(*flags); }; });
 }

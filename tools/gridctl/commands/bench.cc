@@ -263,14 +263,12 @@ void AddLoadOptions(CLI::App& command, BenchFlags* flags) {
 void AddBench(CLI::App& app, Command* chosen) {
   CLI::App* command = app.add_subcommand("bench", "measure a handler's throughput and latency");
   command->footer(
-      "Modes: echo (unary calls), stream (bidirectional streams), oneway (server streams; --size "
-      "has\n"
-      "no effect, and latencies are the times between messages). bytes_per_s counts payload in "
-      "both\n"
-      "directions. server_cpu_s is null unless the remote nodes run on this machine. With --rate,\n"
-      "latency is measured from when the request was due. SIGINT ends the run early and prints "
-      "the\n"
-      "results so far.");
+      "Modes: echo (unary calls), stream (bidirectional streams), oneway (server streams; --size\n"
+      "has no effect, and latencies are the times between messages). bytes_per_s counts payload\n"
+      "in both directions. server_cpu_s is null unless the remote nodes run on this machine. With\n"
+      "--rate, latency is measured from when the request was due. SIGINT ends the run early and\n"
+      "prints the results so far.\n"
+      "Payloads, --subroute and --rate apply to requests, and not to streams.");
   auto flags = std::make_shared<BenchFlags>();
   AddClientFlags(*command, &flags->client);
   AddLoadOptions(*command, flags.get());

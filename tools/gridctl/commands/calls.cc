@@ -45,7 +45,10 @@ void AddCalls(CLI::App& app, Command* chosen) {
       app.add_subcommand("calls", "list the oldest calls and streams that a node serves or awaits");
   command->footer(
       "Needs an operator's credentials or the node's --admin-token-file.\n"
-      "Stuck calls come first: their handlers still run well past the deadline.");
+      "Stuck calls come first: their handlers still run well past the deadline.\n"
+      "This command and /in-flight.json list at most the 1,000 oldest calls of a member,\n"
+      "including the library's own streams, and 3,000 of all members. Further calls are counted.\n"
+      "A subroute or peer above 256 bytes loses its middle.");
   auto flags = std::make_shared<InFlightFlags>();
   AddClientFlags(*command, &flags->client);
   command->add_flag("--all", flags->question.of_all, "list the calls of all members");

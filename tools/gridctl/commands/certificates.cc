@@ -150,12 +150,18 @@ void AddCertificates(CLI::App& app, Command* chosen) {
       "certificates",
       "make a CA, certificates for members, clients and operators, and access rules");
   command->footer(
-      "The first run makes ca.pem, ca.key and access.rules. Later runs use that CA to add or "
-      "renew\n"
-      "certificates; without names they renew all that are in the folder. A renewal keeps the "
-      "key;\n"
-      "delete the key and name its holder to replace it. A single HOST keeps the member's other "
-      "hosts.");
+      "The folder gets these files:\n"
+      "  ca.pem, ca.key           the CA, which is valid for ten years\n"
+      "  access.rules             the initial access rules\n"
+      "  member-HOST.pem, .key    named after the first HOST of one --member\n"
+      "  client-NAME.pem, .key    with the subject CN=NAME\n"
+      "  operator-NAME.pem, .key  the same\n"
+      "Keys are ECDSA P-256, unencrypted, and readable only by their owner.\n"
+      "\n"
+      "The first run makes the CA and the rules. Later runs use that CA to add or renew the\n"
+      "certificates that they name. Without names they renew all that are in the folder. A single\n"
+      "HOST keeps the member's other hosts. A renewal keeps the key. To replace a key, delete it\n"
+      "and name its holder.");
   auto flags = std::make_shared<CertificatesFlags>();
   command->add_option("FOLDER", flags->folder, "where the files are kept")->required();
   command

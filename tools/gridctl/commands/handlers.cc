@@ -206,7 +206,8 @@ void AddTop(CLI::App& app, Command* chosen) {
   flags->view = {.of_all = true, .order = admin::HandlerOrder::kCalls, .library = false};
   flags->every = std::chrono::seconds(1);
   AddViewFlags(*command, flags.get());
-  command->add_flag("--library", flags->view.library, "also show the library's own handlers");
+  command->add_flag("--library", flags->view.library,
+                    "also show the library's own handlers, as the key l does");
   admin::AddDurationOption(*command, "--every", &flags->every, "refresh interval; default: 1s");
   command->callback([=] {
     *chosen = [flags] {

@@ -137,8 +137,8 @@ void AddState(CLI::App& app, Command* chosen) {
 }
 
 void AddMember(CLI::App& app, Command* chosen) {
-  CLI::App* command =
-      app.add_subcommand("member", "add a node to the running cluster, or remove one");
+  CLI::App* command = app.add_subcommand(
+      "member", "add a node to the running cluster, or remove one; needs a directory");
   command->footer(
       "All members connect to an added node until it is removed. Start it with all others as "
       "--peer.\n"

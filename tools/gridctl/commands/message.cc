@@ -293,7 +293,9 @@ void AddFirst(CLI::App& command, MessageFlags* flags) {
 void AddSend(CLI::App& app, Command* chosen) {
   auto flags = std::make_shared<MessageFlags>();
   CLI::App* command = AddMessage(app, "send", "send a one-way message to actors", flags.get());
-  command->footer("The target is chosen at random, unless --routing, --key or --first is given.");
+  command->footer(
+      "The target is chosen at random, unless --routing, --key or --first is given.\n"
+      "The message activates a virtual actor.");
   AddKey(*command, flags.get());
   AddFirst(*command, flags.get());
   command->get_option("--first")->excludes("--key");
@@ -310,7 +312,9 @@ void AddAsk(CLI::App& app, Command* chosen) {
   auto flags = std::make_shared<MessageFlags>();
   CLI::App* command =
       AddMessage(app, "ask", "call one actor and print its response as JSON", flags.get());
-  command->footer("The target is chosen at random, unless --routing or --key is given.");
+  command->footer(
+      "The target is chosen at random, unless --routing or --key is given.\n"
+      "This is the actor operation Call. It activates a virtual actor.");
   AddKey(*command, flags.get());
   AddJsonFlag(
       *command, &flags->json,

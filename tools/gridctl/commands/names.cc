@@ -54,7 +54,8 @@ int RunNames(const NamesFlags& flags) {
 }  // namespace
 
 void AddNames(CLI::App& app, Command* chosen) {
-  CLI::App* command = app.add_subcommand("names", "list the registered names and their holders");
+  CLI::App* command = app.add_subcommand(
+      "names", "list the registered names and their holders, and mark the durable ones");
   auto flags = std::make_shared<NamesFlags>();
   AddClusterFlags(*command, &flags->client);
   command->add_option("PATH", flags->path, "only this name, and those below it: realm/kind/...");

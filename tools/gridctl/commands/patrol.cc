@@ -255,17 +255,16 @@ void AddPatrol(CLI::App& app, Command* chosen) {
       "patrol",
       "supervise actors: keep the numbers that a file specifies running, until interrupted");
   command->footer(
-      "The file is YAML, a list of kinds:\n"
+      "The file is YAML, a list of up to 100 kinds:\n"
       "  - kind: demo/counter      # its actors are demo/counter/0, demo/counter/1, ...\n"
-      "    count: 2                # or: each member\n"
+      "    count: 2                # 0 to 100000, or: each member\n"
       "    placement: spread       # optional, as for gridctl start\n"
-      "    parameters: {from: 10}  # optional\n"
-      "Each output line has an actor and an event: runs (it was already running), started or "
-      "ended.\n"
-      "SIGINT and SIGTERM end the command with status 0, and the actors keep running. Each kind "
-      "has\n"
-      "one active supervisor, either gridctl or a program. The others name it and wait until it\n"
-      "exits or its lease expires. --once succeeds no matter which supervisor did the work.");
+      "    parameters: {from: 10}  # optional, passed to each start\n"
+      "Each output line has an actor and an event: runs (already running), started or ended.\n"
+      "SIGINT and SIGTERM end the command with status 0, and the actors keep running. Each kind\n"
+      "has one active supervisor, either gridctl or a program. The others name it and wait until\n"
+      "it exits or its lease expires. --once succeeds no matter which supervisor did the work.\n"
+      "As a client, this command can't have a URL as its --local.");
   auto flags = std::make_shared<PatrolFlags>();
   AddClusterFlags(*command, &flags->client);
   command->add_option("FILE", flags->file, "file with the desired actors; - is stdin")->required();

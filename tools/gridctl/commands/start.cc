@@ -104,11 +104,11 @@ void AddStart(CLI::App& app, Command* chosen) {
       ->required();
   CLI::Option* on = command->add_option("--on", flags->on, "on this member and no other");
   command
-      ->add_option("--placement", flags->placement,
-                   "how to choose the member: random, round-robin, least(METRIC), spread (the "
-                   "default), near-caller, hash, beside(PATH) or with(KEY=VALUE). isolated(...) "
-                   "around any of "
-                   "them runs the actor in its own process")
+      ->add_option(
+          "--placement", flags->placement,
+          "how to choose the member: spread (the default), random, round-robin, hash, "
+          "least(METRIC), on(MEMBER), near-caller, beside(PATH) or with(KEY=VALUE), in any letter "
+          "case. isolated(...) around any of them runs the actor in its own process")
       ->excludes(on);
   command
       ->add_option("--param", flags->parameters,

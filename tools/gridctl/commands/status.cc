@@ -46,22 +46,30 @@ void AddStatus(CLI::App& app, Command* chosen) {
   CLI::App* command =
       app.add_subcommand("status", "show the health of all members, and any problems");
   command->footer(
-      "Any node reports on all members. round trip: the longest from another member, in clusters "
-      "of\n"
-      "up to 16; requests: in flight; errors: of handlers and actors since the member started;\n"
-      "messages/s and bytes/s: both directions, rounded. Problems are listed below the table.\n"
-      "ready and program: the program's own; version: the library's. Empty columns are left out.");
+      "Any node reports on all members. Without a directory, ask a Node or a Manager with an\n"
+      "Admin. The report also has the cluster's name, the versions of kinds, and the program's\n"
+      "own metrics. Problems are listed below the table.\n"
+      "  round trip           the longest from another member, in clusters of up to 16\n"
+      "  requests             in flight\n"
+      "  errors               of handlers and actors since the member started\n"
+      "  messages/s, bytes/s  both directions, rounded\n"
+      "  ready, program       the program's own\n"
+      "  version              the library's\n"
+      "Empty columns are left out, so scripts should use --json. There, the values of metrics are\n"
+      "strings. Each of the findings has its text, the members at fault, and its severity:\n"
+      "problem or warning. A saturated I/O thread is among the problems, with severity warning.");
   auto flags = std::make_shared<StatusFlags>();
   AddClientFlags(*command, &flags->client);
   admin::AddDurationOption(*command, "--every", &flags->every,
                            "repeat at this interval, such as 2s, until interrupted");
   command->add_flag("--check", flags->check,
-                    "exit with 1 if there is a problem; warnings don't count");
-  AddJsonFlag(
-      *command, &flags->json,
-      "print a JSON object: majority, members (as `gridctl members` has them, with "
-      "up_seconds, version, round_trip_us, errors, program, program_version, ready, "
-      "metrics, stuck, stuck_actors, differs_in), problems, warnings, leader, voters, cluster");
+                    "exit with 1 if the cluster has a problem; warnings don't count. For a "
+                    "container's health check, use the command health");
+  AddJsonFlag(*command, &flags->json,
+              "print a JSON object: majority, members (as `gridctl members` has them, with "
+              "up_seconds, version, round_trip_us, errors, program, program_version, ready, "
+              "log_level, metrics, more_metrics, stuck, stuck_actors, differs_in), problems, "
+              "warnings, findings, leader, voters, cluster");
   command->callback([=] {
     *chosen = [flags] {
       return WithClient(flags->client, [&](Client& client) { return RunStatus(client, *flags); });

@@ -191,8 +191,8 @@ void AddStop(CLI::App& app, Command* chosen) {
 }
 
 void AddDrain(CLI::App& app, Command* chosen) {
-  CLI::App* command =
-      app.add_subcommand("drain", "take a member out of service, or stop all actors below a path");
+  CLI::App* command = app.add_subcommand(
+      "drain", "take a member out of service, or stop all actors below a path; needs a directory");
   command->footer(
       "A draining member and its actors keep running, but no new actors start there, and messages "
       "go\n"

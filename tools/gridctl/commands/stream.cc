@@ -150,7 +150,9 @@ void AddStream(CLI::App& app, Command* chosen) {
       "stream", "open a stream: send the lines of standard input, and print one message per line");
   command->footer(
       "With --no-input or an empty standard input, the stream is opened without input. Otherwise\n"
-      "every line is a message, and the end of the input closes the sending side.");
+      "every line is a message, and the end of the input closes the sending side.\n"
+      "The payload and the lines are converted as for call. A line above the size limit of a\n"
+      "message cancels the stream, with the exit status 2.");
   auto flags = std::make_shared<StreamFlags>();
   AddClientFlags(*command, &flags->client);
   AddHandlerFlags(*command, &flags->handler);

@@ -82,9 +82,19 @@ void AddTrace(CLI::App& app, Command* chosen) {
   command->footer(
       "Each line has the time, the handler and its subroute, the member and its peer (< served, >\n"
       "called), the duration, the time queued for a worker, the request and response bytes, the\n"
-      "status, and the trace. Calls never wait for this command: if they complete faster than "
-      "they\n"
-      "are read, some are dropped from the output and counted on standard error.");
+      "status, and the trace. A call to an unknown handler has its id and UNIMPLEMENTED.\n"
+      "\n"
+      "Tracing makes calls slightly more expensive, but never blocks them. A node buffers 2,000\n"
+      "records for a slow reader. Further ones are dropped, and counted on standard error.\n"
+      "\n"
+      "A message to an actor has the actor, the type and the outcome. One to several actors shows\n"
+      "the first actor and the first error. An attempt at an actor that has stopped or moved is\n"
+      "OK, because its sender looks the name up again.\n"
+      "\n"
+      "--otlp exports as a server does, so --one-of applies only to calls without a trace. With a\n"
+      "filter such as --errors, a handler's span is not the parent of nested calls, because it\n"
+      "might not be exported. If the collector refuses a batch, the command prints its message\n"
+      "and fails.");
   auto flags = std::make_shared<TraceFlags>();
   AddClientFlags(*command, &flags->client);
   command->add_flag("--all", flags->question.of_all, "trace the calls of all members");

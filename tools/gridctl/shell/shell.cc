@@ -132,9 +132,12 @@ void AddShell(CLI::App& app, Command* chosen) {
   CLI::App* command =
       app.add_subcommand("shell", "a prompt for the other commands, which share one connection");
   command->footer(
-      "Each command gets the flags that are given here, unless it has its own. Tab completes "
-      "commands\n"
-      "and flags. If standard input is no terminal, its lines run until one fails.");
+      "Each command gets the flags that are given here, unless it has its own. Tab completes\n"
+      "commands and flags. Quotes, backslashes and # work as in sh, but nothing is expanded.\n"
+      "If standard input is no terminal, its lines run until one fails. The shell then exits with\n"
+      "that status.\n"
+      "The file .history in the folder of the contexts keeps the last 1,000 lines, except those\n"
+      "that begin with a space.");
   auto flags = std::make_shared<ClientFlags>();
   AddClientFlags(*command, flags.get());
   command->callback([&app, command, flags, chosen] {
