@@ -239,13 +239,14 @@ class BenchTest(unittest.TestCase):
         self.assertIn("I/O threads | 2.00 (1.50–2.50) |", page.read_text())
         self.assertIn("| 200 | 450 | 1,000 | queue, Protobuf |", readme.read_text())
 
-    def test_readme_has_the_stream_and_the_reused_listing(self) -> None:
+    def test_readme_has_one_stream_and_the_page_has_all(self) -> None:
         self.program("bench_default")
         readme, page = self.page().rename(self.folder / "README.md"), self.page()
         self.bench("--quick", "--only", "items|reused", "--repetitions", "1",
                    "--markdown", str(page), "--readme", str(readme))
         rows = ("awaited stream of 200 B items from", "batched stream of 200 B items from", "items to", "reused values")
-        self.assertEqual([row in readme.read_text() for row in rows], [True, True, False, True])
+        self.assertEqual([row in readme.read_text() for row in rows], [True, False, False, False])
+        self.assertEqual([row in page.read_text() for row in rows], [True] * 4)
         self.assertEqual(sum("--batched" in run for run in self.lines("runs")), 2)
 
     def test_python_is_held_against_grpcio_in_the_same_round(self) -> None:

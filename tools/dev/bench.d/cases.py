@@ -47,8 +47,12 @@ class Row:
         return [self.grid, of_release(self.grid), *moved, *self.peers]
 
 
+def with_io_threads(row: Row) -> Row:
+    return dataclasses.replace(row, io_threads=True)
+
+
 def featured(row: Row) -> Row:
-    return dataclasses.replace(row, in_readme=True, io_threads=True)
+    return dataclasses.replace(with_io_threads(row), in_readme=True)
 
 
 def echo_row(title: str, figure: Figure, system: System, inflight: int, size: int) -> Row:
@@ -60,7 +64,7 @@ def echo_row(title: str, figure: Figure, system: System, inflight: int, size: in
 def item_rows(way: str, mode: str, in_readme: bool) -> list[Row]:
     title, peers = f"stream of 200 B items {way} the handler", (loads.items(GRPC, mode),)
     return [Row(f"an awaited {title}", ITEMS, loads.items(GRID, mode), peers, in_readme),
-            Row(f"a batched {title}", ITEMS, loads.items(loads.BATCHED, mode), peers, in_readme)]
+            Row(f"a batched {title}", ITEMS, loads.items(loads.BATCHED, mode), peers)]
 
 
 # The points of the plot of throughput against size, by size.
@@ -80,24 +84,24 @@ HEADLINE = [
     featured(echo_row("512 B, one call at a time", P50, GRID, 1, 512)),
     Row("512 B, one call at a time over TLS", P50, echo(BLOCKING.with_tls(), 1), (echo(GRPC.with_tls(), 1),)),
     featured(echo_row("512 B, 16 in flight", RATE, GRID, 16, 512)),
-    featured(BY_SIZE[512]),
+    with_io_threads(BY_SIZE[512]),
     Row("512 B, 16 blocking threads", RATE, loads.blocking_threads()),
     CONNECTIONS,
     Row("512 B, 300 calls/s", SERVER_CPU, loads.open_loop(GRID, 300), (loads.open_loop(GRPC, 300),)),
     Row("a handler that computes for 200 µs, 16 in flight", RATE, loads.computing()),
-    Row("a handler that waits 5 ms, 256 in flight", RATE, loads.sleeping(GRID), (loads.sleeping(GRPC),),
-        in_readme=True),
+    Row("a handler that waits 5 ms, 256 in flight", RATE, loads.sleeping(GRID), (loads.sleeping(GRPC),)),
     Row("a handler that holds one lock for 1 ms, 256 in flight", RATE, loads.locking()),
     *item_rows("from", "oneway", in_readme=True),
     *item_rows("to", "upload", in_readme=False),
     featured(Row("a listing of 100 structs, 8 in flight", RATE, LISTING, (loads.listing(GRPC),))),
-    featured(Row("that listing with reused values", RATE, REUSED_LISTING, (loads.listing(loads.GRPC_REUSED),))),
+    with_io_threads(Row("that listing with reused values", RATE, REUSED_LISTING,
+                        (loads.listing(loads.GRPC_REUSED),))),
     Row("a 1 MiB string to a quorum of 3, 4 in flight", RATE, loads.quorum()),
     Row("4 KiB string, one call at a time", P50, echo(GRID, 1, 4 * KIB)),
     Row("4 KiB attachment, one call at a time", P50, echo(ATTACHED, 1, 4 * KIB)),
     BY_SIZE[4 * KIB],
     Row("4 KiB attachment, 64 in flight", EACH_WAY, echo(ATTACHED, 64, 4 * KIB)),
-    featured(BY_SIZE[64 * KIB]),
+    with_io_threads(BY_SIZE[64 * KIB]),
     Row("64 KiB attachment, 16 in flight", EACH_WAY, echo(ATTACHED, 16, 64 * KIB)),
     Row("128 KiB reads into the caller's memory, 8 in flight", ONE_WAY, loads.calls(GRID, "get", 8, 128 * KIB)),
     BY_SIZE[4 * MIB],
