@@ -113,7 +113,7 @@ consteval std::string MistakeInActor() {
 
 }  // namespace internal
 
-// The MessageType of a method, as in kMessage<^^Cart::Add>.
+// The MessageType of a method, as in kMessage<^^Cart::Add>, for completion tokens and a Producer.
 template <std::meta::info kFunction,
           typename Interface = typename[:parent_of(kFunction):], typename Of = typename
                                        [:internal::MethodIn(^^Interface, kFunction):]>

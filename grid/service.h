@@ -10,7 +10,35 @@
 //   co_await node.To("shop/cart/4711").Call(kAdd, item);
 //
 // From a .proto file with a service, protoc-gen-grid writes such definitions and classes for both
-// ends; grid/docs/interfaces.md shows how.
+// ends; grid/docs/interfaces.md shows how. For a service Stock with a method Take, StockRpc contains:
+//
+//   Service, CoroutineService  Base classes with a virtual function for each method. It returns a Status,
+//                              or an awaitable of one. Unless overridden, it returns kUnimplemented.
+//   Register                   Registers all methods. Its RegisterOptions apply to each.
+//   Client                     Has Take, with a completion token, and TakeBlocking.
+//   ClientTo<T>                The same for a Subroute, or for the AnyPeer of a group.
+//   Actor, CoroutineActor,     The base classes and the client for actors. They exist only if no method
+//   ActorClient                of the service streams.
+//   Messages()                 The message types of such actors, for Node::Host.
+//   kTake                      The definition that both ends share: a Method or a StreamHandler.
+//
+// Without a Node or actors, grid::rpc is enough to link. Options, errors and retries are those of handlers.
+//
+// For a streaming method M, the client takes OpenOptions last, and returns a StatusOr of its stream:
+//
+//   rpc M(Req) returns (stream Resp)
+//     server: M(const Req&, TypedStream<Resp, NoPayload>&, RequestContext&)
+//     client: M(request) gives a TypedStream<NoPayload, Resp>
+//   rpc M(stream Req) returns (Resp)
+//     server: M(TypedStream<NoPayload, Req>&, Resp&, RequestContext&)
+//     client: M() gives a TypedStream<Req, Resp>. Call CloseSend, and then read the one response.
+//   rpc M(stream Req) returns (stream Resp)
+//     server: M(TypedStream<Resp, Req>&, RequestContext&)
+//     client: M() gives a TypedStream<Req, Resp>
+//
+// Every legal method name compiles. A C++ keyword, `defined`, `typeof` or a name of the generated code gets
+// a trailing underscore, as in `delete_`. A name that the compiler reserves, such as `__LINE__`, gets the
+// prefix `rpc`. A name that is also a macro, such as EINVAL, stays: #undef the macro where you use it.
 #ifndef GRID_GRID_SERVICE_H_
 #define GRID_GRID_SERVICE_H_
 

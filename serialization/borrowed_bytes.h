@@ -6,9 +6,10 @@
 //   co_await kWrite.Call(peer, {.file = "a", .data = block});     // refers to `block`
 //   write(fd, request.data.data(), request.data.size());          // refers to the payload
 //
-// Made from a view, it is valid as long as those bytes. In the request of a handler it is valid
-// until the handler has finished; Owned() keeps it for longer. In any other decoded message it
-// keeps its bytes alive by itself. Copies share the bytes. A plain value; any thread.
+// Made from a view, it is valid as long as those bytes. In the request of a handler, or the opening
+// payload of a stream, it is valid until the handler has finished; Owned() keeps it for longer. In any other
+// decoded message it keeps its bytes alive by itself, and may keep the whole payload in memory. Copies share
+// the bytes. A plain value; any thread.
 #ifndef GRID_SERIALIZATION_BORROWED_BYTES_H_
 #define GRID_SERIALIZATION_BORROWED_BYTES_H_
 

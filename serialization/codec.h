@@ -25,7 +25,8 @@
 namespace grid {
 
 // What a decoder accepts from a peer. Each limit is checked before memory is allocated. Exceeding
-// one is kInvalidArgument, with the limit and the field in the message.
+// one is kInvalidArgument, with the limit and the field in the message. A declared length is also checked
+// against the bytes that have arrived. A handler's definition takes the limits as its last argument.
 struct DecodeLimits {
   // Containers inside containers.
   int max_depth = 32;

@@ -11,9 +11,13 @@
 //   };                                                          // and go. MSGPACK_DEFINE: an
 //                                                               // array, by position
 //
-// With C++26's reflection, an aggregate needs no macro, and is sent as MSGPACK_DEFINE_MAP of all its fields.
+// MSGPACK_DEFINE_MAP takes up to 64 fields, and MSGPACK_DEFINE up to 352. A struct may be packed, have bit
+// fields, or have no fields. A value that does not fit its bit field fails to decode.
 //
-// grid/docs/interfaces.md lists all types and encodings. A field of another type is a compile
+// With C++26's reflection, an aggregate needs no macro, and is sent as MSGPACK_DEFINE_MAP of all its fields.
+// A macro, a msgpack::adaptor or a SentAs takes precedence.
+//
+// grid/docs/reference/formats.md lists all types and encodings. A field of another type is a compile
 // error where its class is defined. Include this header, or that of a typed handler, before the
 // definition.
 //
@@ -24,7 +28,9 @@
 // or a smart pointer. An error names the field, as in: field "drives[3]" has the wrong type.
 //
 // Only types with a conversion of their own (a member msgpack_unpack written by hand,
-// msgpack::adaptor::convert) are read through msgpack-c's tree of objects.
+// msgpack::adaptor::convert) are read through msgpack-c's tree of objects. Unknown fields inside them
+// are never reported, not even to Saved. A public msgpack_unpack written by hand runs unless its class
+// imitates all three functions of msgpack-c's macro. Leave out msgpack_object in that case.
 #ifndef GRID_SERIALIZATION_MESSAGEPACK_H_
 #define GRID_SERIALIZATION_MESSAGEPACK_H_
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Follows Getting started as it is printed, and then builds the tutorial's server with the same installation.
+"""Follows Getting started and the tutorial as they are printed, and then builds the blob store by its README.
 
     tests/consumer/getting_started.py BUILD WORK      a built tree, and a folder to use as the home folder
 
@@ -22,6 +22,7 @@ import sys
 from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+START = "grid/docs/getting-started.md"
 BLOCK = re.compile(r"^```([^\n]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 FILE_NAME = {"cpp": r"`(\w+\.(?:cc|h))`", "cmake": r"`(CMakeLists\.txt)`"}
 # In place of the build, a dry run checks that the configured tree has the programs that the pages use.
@@ -38,7 +39,7 @@ cmake() {
 
 def script_of(page: str, commands: str, listings: bool = True) -> str:
     """The page's blocks that are fenced as `commands`, and the commands that save its listings."""
-    text = (ROOT / "grid/docs" / page).read_text()
+    text = (ROOT / page).read_text()
     script = ""
     for block in BLOCK.finditer(text):
         language = block[1].partition(" ")[0]
@@ -103,18 +104,23 @@ def main() -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
     # The last command of the first terminal is the server. The reader opens the second one once it has started.
-    *steps, server = re.split(r"^(?=build/server$)", script_of("getting-started.md", "sh"), flags=re.MULTILINE)
+    *steps, server = re.split(r"^(?=build/server$)", script_of(START, "sh"), flags=re.MULTILINE)
     with terminal(WITHOUT_A_SECOND_BUILD + "".join(steps) + "pwd >~/folder", home / "checkout", "steps"):
         pass
     with terminal(server, pathlib.Path((home / "folder").read_text().rstrip("\n")), "server") as first:
-        with terminal(script_of("getting-started.md", "sh second-terminal", listings=False), home, "client"):
+        with terminal(script_of(START, "sh second-terminal", listings=False), home, "client"):
             pass
         first.send(signal.SIGINT)
 
-    # tests/live runs the tutorial's other commands.
     (home / "store").mkdir()
-    tutorial = script_of("tutorial.md", "sh") + "example_blob_store --help\ngridctl --help"
-    with terminal(tutorial, home / "store", "tutorial"):
+    with terminal(script_of("grid/docs/tutorial.md", "sh"), home / "store", "tutorial"):
+        pass
+
+    # tests/live runs the blob store's other commands.
+    (home / "blobs").mkdir()
+    shutil.copy(ROOT / "tools/examples/blob_store/blob_store.cc", home / "blobs")
+    blobs = script_of("tools/examples/blob_store/README.md", "sh") + "example_blob_store --help\ngridctl --help"
+    with terminal(blobs, home / "blobs", "blob_store"):
         pass
     shutil.rmtree(home)
 

@@ -1,7 +1,5 @@
-// Two nodes in one process, one typed request. README.md and grid/docs/getting-started.md show the
-// lines between the markers.
+// Two nodes in one process, one typed request. It needs no reflection, so clang compiles it too.
 
-// [hello]
 #include <cstdlib>
 #include <iostream>
 
@@ -31,4 +29,3 @@ int main() {
   Check(greeting.status());
   std::cout << *greeting << "\n";
 }
-// [hello]

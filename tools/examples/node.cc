@@ -1,7 +1,6 @@
 // A cluster of three members with an actor. The members share one process here; a real program is
-// one member. README.md shows the lines between the markers.
+// one member. The first call to a cart starts it on one of them, and later calls find it there.
 
-// [cluster]
 #include <cstdlib>
 #include <deque>
 #include <iostream>
@@ -43,4 +42,3 @@ int main() {
 
   for (; !nodes.empty(); nodes.pop_back()) Check(nodes.back().Stop());
 }
-// [cluster]

@@ -1,5 +1,6 @@
 // Interfaces from shop.proto, between two nodes: Stock is served by handlers, Cart by actors, and both
 // nodes call. grid/docs/interfaces.md shows the lines between the markers.
+#include <atomic>
 #include <boost/asio/use_future.hpp>
 #include <future>
 #include <iostream>
@@ -11,9 +12,6 @@
 // [proto-service]
 #include <shop.grid.h>
 
-#include <atomic>
-
-// Handlers: called by worker threads, several at a time; may block.
 struct Stock : shop::StockRpc::Service {
   absl::Status Take(const shop::Item& item, shop::Item& left, grid::RequestContext&) override {
     if (item.name() != "apple") return absl::NotFoundError("no " + item.name());
@@ -22,6 +20,7 @@ struct Stock : shop::StockRpc::Service {
   }
   std::atomic<int64_t> apples = 10;
 };
+// [proto-service]
 
 // An actor: called by one thread at a time; must not block.
 struct Cart : shop::CartRpc::Actor {
@@ -47,7 +46,6 @@ absl::StatusOr<int64_t> Buy(grid::Node& node, const std::string& host, const sho
   if (!all.ok()) return all.status();
   return all->value.count();
 }
-// [proto-service]
 
 namespace {
 

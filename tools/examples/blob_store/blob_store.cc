@@ -1,7 +1,6 @@
 // A replicated blob store in memory, which works while a majority of its replicas is up.
-// grid/docs/tutorial.md explains it, and shows how to run it. The listings there are this whole file.
+// README.md in this folder shows how to run it.
 
-// [store-calls]
 #include <atomic>
 #include <iostream>
 #include <map>
@@ -22,6 +21,7 @@ struct Blob {
   MSGPACK_DEFINE_MAP(name, data, version);
 };
 
+// A stream has three types: its opening payload, the caller's messages and the handler's messages.
 constexpr grid::SingleHandler<Blob, int64_t> kPut{HandlerId{1}, "blob.put"};
 constexpr grid::SingleHandler<std::string, Blob> kGet{HandlerId{2}, "blob.get"};
 constexpr grid::StreamHandler<std::string, std::string, int64_t> kUpload{HandlerId{3},
@@ -30,9 +30,8 @@ constexpr grid::SingleHandler<Blob, NoPayload> kWrite{HandlerId{11}, "replica.wr
 constexpr grid::SingleHandler<std::string, Blob> kRead{HandlerId{12}, "replica.read"};
 constexpr grid::StreamHandler<NoPayload, NoPayload, Blob> kScan{HandlerId{13}, "replica.scan"};
 constexpr grid::StreamHandler<Blob, std::string, NoPayload> kFill{HandlerId{14}, "replica.fill"};
-// [store-calls]
 
-// [store-data]
+// Stands in for a storage engine. The newer version wins, so writes may arrive twice or out of order.
 class Store {
  public:
   absl::Status Write(const Blob& blob) {
@@ -58,9 +57,9 @@ class Store {
   std::mutex mutex_;
   std::map<std::string, Blob> blobs_;
 };
-// [store-data]
 
-// [store-put]
+// Completes once a majority has succeeded. A failed write may still have reached some replicas. `parent`
+// passes on the caller's deadline and cancellation. Coroutines run on an I/O thread, and must not block.
 awaitable<absl::StatusOr<int64_t>> Put(const grid::PeerGroup& replicas, const Blob& request,
                                        RequestContext& context) {
   Blob blob = request;
@@ -70,9 +69,8 @@ awaitable<absl::StatusOr<int64_t>> Put(const grid::PeerGroup& replicas, const Bl
   if (!written.ok()) co_return written.status();
   co_return blob.version;
 }
-// [store-put]
 
-// [store-get]
+// Two majorities always overlap, so a read finds the newest version.
 awaitable<absl::StatusOr<Blob>> Get(const grid::PeerGroup& replicas, const std::string& name,
                                     RequestContext& context) {
   const grid::RequestOptions options{.parent = context};
@@ -85,9 +83,8 @@ awaitable<absl::StatusOr<Blob>> Get(const grid::PeerGroup& replicas, const std::
   if (newest.version == 0) co_return absl::NotFoundError("no such blob");
   co_return newest;
 }
-// [store-get]
 
-// [store-upload]
+// Passes a client's stream on to a quorum, chunk by chunk. It goes on without a failed or frozen replica.
 awaitable<absl::Status> Upload(const grid::PeerGroup& replicas, const std::string& name,
                                decltype(kUpload)::HandlerStream& client, RequestContext& context) {
   const Blob blob{name, "", std::chrono::system_clock::now().time_since_epoch().count()};
@@ -115,9 +112,8 @@ awaitable<absl::Status> Fill(Store* store, Blob blob, decltype(kFill)::HandlerSt
   const absl::Status complete = co_await stream.Results(append);
   co_return complete.ok() ? store->Write(blob) : complete;  // never store a part
 }
-// [store-upload]
 
-// [store-snapshot]
+// Streams all blobs, and waits whenever the receiver falls behind. It runs on a worker, so it may block.
 absl::Status Scan(Store* store, decltype(kScan)::HandlerStream& stream, RequestContext&) {
   for (const auto& entry : store->Snapshot()) {
     if (absl::Status sent = stream.WriteBlocking(entry.second); !sent.ok()) return sent;
@@ -125,6 +121,7 @@ absl::Status Scan(Store* store, decltype(kScan)::HandlerStream& stream, RequestC
   return absl::OkStatus();
 }
 
+// Reads the Scan of `host` on a worker.
 void Restore(grid::Manager& manager, Store& store, const std::string& host) {
   const auto fetch = [&store, peer = manager.Connection(host)]() -> absl::Status {
     const grid::OpenOptions options{.timeout = std::chrono::minutes(10)};
@@ -137,15 +134,16 @@ void Restore(grid::Manager& manager, Store& store, const std::string& host) {
     std::cerr << "snapshot from " + host + ": " + status.ToString() + "\n";
   });
 }
-// [store-snapshot]
 
-// [store-main]
 int main(int argc, char** argv) {
+  // To read a flag of your own into a string, add `.flags = {{"--data", &folder}}` before `.version`.
   grid::Settings settings = grid::ReadSettings(
       argc, argv, {.name = "blob_store", .defaults = {.directory = "none"}, .version = "1.0"});
   if (settings.exit_status) return *settings.exit_status;
   Store store;  // must outlive the node
   grid::Node node(settings.node);
+  // This works before Start only because the node has no directory. Don't make the group from
+  // settings.node.members, which lists only the others.
   const auto replicas = node.Group();
   if (!replicas.ok()) return settings.Finish(replicas.status());
 
@@ -158,13 +156,14 @@ int main(int argc, char** argv) {
   status.Update(kRead.Register(manager, [&](const std::string& name) { return store.Read(name); }));
   status.Update(kScan.Register(manager, std::bind_front(Scan, &store)));
   status.Update(grid::EnableHttpCalls(node));
+  // Each new connection is reported, so both ends catch up after a restart or a partition. The function
+  // must not block.
   const grid::PeerWatch watch = manager.WatchPeers([&](const grid::PeerEvent& event) {
     if (event.peer.is_client || event.kind == grid::PeerEvent::Kind::kDisconnected) return;
     Restore(manager, store, event.peer.host);
   });
-  // [store-main]
 
-  // [store-admin]
+  // These functions feed /readyz, /metrics, the console and `gridctl status`. They must not block either.
   store.restored = settings.node.members.empty();
   settings.admin.ready = [&] {
     return store.restored ? absl::OkStatus() : absl::UnavailableError("waiting for a snapshot");
@@ -173,8 +172,6 @@ int main(int argc, char** argv) {
     static constexpr grid::MetricFamily kBlobs{"blobs", grid::MetricKind::kGauge, "Stored blobs"};
     sink.Sample(kBlobs, {}, store.size.load());
   };
-  // [store-admin]
-  // [store-serve]
+  // Starts the node and its admin port. SIGHUP reloads the peers, and SIGTERM drains and stops.
   return settings.Finish(status.ok() ? grid::Serve(node, settings) : status);
 }
-// [store-serve]

@@ -1,22 +1,16 @@
 // The client of grid/docs/getting-started.md. tests/consumer/getting_started.py builds and runs it.
 
 // [greet-client]
+#include "grid/client.h"
+
 #include <iostream>
 
 #include "greet.h"
-#include "grid/manager.h"
-
-absl::StatusOr<std::string> Greet(const std::string& server, const std::string& name) {
-  grid::Manager client({.client = true});
-  absl::Status status = client.AddPeer(server);
-  if (status.ok()) status = client.Start();
-  if (!status.ok()) return status;
-  const grid::RequestOptions options{.timeout = std::chrono::seconds(10), .wait_for_ready = true};
-  return kGreet.CallBlocking(client.Connection(server), name, options);
-}
 
 int main(int argc, char** argv) {
-  const auto greeting = Greet("http://127.0.0.1:7420", argc > 1 ? argv[1] : "grid");
+  const grid::Client client("127.0.0.1:7420");
+  const auto greeter = grid::As<Greeter>(client);
+  const absl::StatusOr<std::string> greeting = greeter.Greet.Blocking(argc > 1 ? argv[1] : "grid");
   if (!greeting.ok()) {
     std::cerr << greeting.status() << "\n";
     return 1;

@@ -1,11 +1,12 @@
-// The handler that server.cc and client.cc share. grid/docs/getting-started.md shows all three files.
+// The interface that server.cc and client.cc share. grid/docs/getting-started.md shows all three files.
 
-// [greet-handler]
+// [greet-interface]
 #pragma once
 
-#include <string>
+#include "grid/remote.h"
 
-#include "handlers/single_handler.h"
-
-constexpr grid::SingleHandler<std::string, std::string> kGreet{grid::HandlerId{1}};
-// [greet-handler]
+struct Greeter {
+  virtual ~Greeter() = default;
+  virtual std::string Greet(const std::string& name) = 0;
+};
+// [greet-interface]

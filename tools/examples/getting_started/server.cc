@@ -6,12 +6,16 @@
 #include "greet.h"
 #include "grid/serve.h"
 
-int main() {
-  grid::Manager server({.local = "http://127.0.0.1:7420"});
-  absl::Status status = kGreet.Register(server, [](const std::string& name) {
+struct EnglishGreeter : Greeter {
+  std::string Greet(const std::string& name) override {
     std::cout << "greeting " + name + "\n" << std::flush;
     return "hello " + name;
-  });
+  }
+};
+
+int main() {
+  grid::Manager server({.local = "127.0.0.1:7420"});
+  absl::Status status = grid::Serve<Greeter>(server, std::make_shared<EnglishGreeter>());
   if (status.ok()) status = grid::Serve(server);  // until SIGINT or SIGTERM
   if (!status.ok()) std::cerr << status << "\n";
   return status.ok() ? 0 : 1;

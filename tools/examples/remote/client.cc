@@ -7,8 +7,8 @@
 // [remote-client]
 absl::StatusOr<Info> Stat(const std::string& address, const std::string& path) {
   const grid::Client client(address);
-  return grid::As<Disk>(client).Stat.Blocking(
-      path);  // or co_await grid::As<Disk>(client).Stat(path)
+  const auto disk = grid::As<Disk>(client);
+  return disk.Stat.Blocking(path);  // or co_await disk.Stat(path)
 }
 // [remote-client]
 

@@ -1,32 +1,12 @@
-// The interfaces of a small file store. store.cc implements them, and grid/docs/interfaces.md explains them.
-// clang-format Language: Cpp
+// The interfaces of a small file store. store.cc serves them, and grid/docs/interfaces.md explains them.
 #pragma once
 
 #include <map>
 #include <string>
 #include <vector>
 
+#include "chunks.h"
 #include "grid/remote_actor.h"
-
-// clang-format off
-// [store-chunks]
-struct Chunk {
-  std::string id;
-  uint64_t size = 0;
-};
-
-struct Chunks {
-  virtual ~Chunks() = default;
-  virtual absl::Status Put(const std::string& id, const grid::Attachment& data) = 0;
-  [[=grid::MethodOptions{.idempotent = true}]]
-  virtual absl::StatusOr<grid::Attachment> Get(const std::string& id) = 0;
-  virtual absl::Status Scan(const std::string& prefix, grid::Writer<Chunk>& out) = 0;
-  virtual absl::StatusOr<uint64_t> Upload(const std::string& id,
-                                          grid::Reader<grid::Attachment>& in) = 0;
-  virtual absl::Status Has(grid::TypedStream<bool, std::string>& ids) = 0;
-};
-// [store-chunks]
-// clang-format on
 
 // [store-directory]
 using Files = std::map<std::string, std::vector<Chunk>>;
