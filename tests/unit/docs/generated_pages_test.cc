@@ -50,10 +50,10 @@ std::string Row(const std::vector<std::string>& cells) {
 // --- options.md ---
 
 constexpr char kOptionsIntroduction[] = R"(
-`gridnode` and each server that uses `ReadSettings` have these flags. The key in a
-[configuration file](formats.md#configuration-and-patrol-files) is the flag without its first two dashes.
-The *name* is the keyword in Python, and the field in C++. A *security* setting is refused wherever it would
-be ignored. `--http-calls` and `--plugins` of [`gridnode`](commands.md) are security settings too.
+`gridnode` and each server that uses `ReadSettings` have these flags. The key in a [configuration
+file](formats.md#configuration-and-patrol-files) is the flag without its first two dashes. The *name* is
+the keyword in Python, and the field in C++. A *security* setting is refused wherever it would be ignored.
+`--http-calls` and `--plugins` of [`gridnode`](commands.md) are security settings too.
 
 A duration is written as `500ms` or `2s`. A size is a whole number of bytes, `KiB`, `MiB` or `GiB`.
 [Limits](limits.md) says what happens at a limit.

@@ -161,6 +161,13 @@ def convert_link(file, link):
     return f"[{text}](#{anchor(page, heading)})" if heading else link.group()
 
 
+def convert_code(span):
+    """Code in backticks. Doxygen would take the :: of ^^A::B or decltype(a)::B for the request of a link."""
+    if not re.search(r"(\^\^\w+|\))::", span.group(1)):
+        return span.group()
+    return "<tt>" + escape(span.group(1)).replace("::", "\\::") + "</tt>"
+
+
 def convert_markdown(file, lines):
     out, fenced = [], False
     for line in lines:
@@ -175,6 +182,7 @@ def convert_markdown(file, lines):
     # The text of a link may span lines. Every second part is a block of code.
     parts = re.split(r"(?ms)(^```.*?^```)", "\n".join(out))
     parts[::2] = [LINK.sub(lambda link: convert_link(file, link), prose) for prose in parts[::2]]
+    parts[::2] = [re.sub(r"`([^`]*)`", convert_code, prose) for prose in parts[::2]]
     return "".join(parts).split("\n")
 
 
