@@ -40,7 +40,7 @@ std::vector<std::string> NamesOf(const Flags& flags) {
 }
 
 // Whether `text` has `stem` outside of its comments.
-bool Mentions(const std::string& text, std::string_view stem) {
+bool Mentions(const std::string& text, const char* stem) {
   for (const absl::string_view line : absl::StrSplit(text, '\n')) {
     if (line.find(stem) < line.find('#')) return true;
   }

@@ -176,6 +176,7 @@ std::span<const NodeOption> NodeOptionTable() {
 }
 
 std::vector<Setting> internal::SettingsOf(NodeOptions& options) {
+  using enum Setting::Group;
   std::vector<Setting> settings;
   for (const PublicRow& row : kPublicRows) {
     const auto bind = [&](auto field) -> Setting::Field { return &(options.*field); };

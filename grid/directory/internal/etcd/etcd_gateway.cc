@@ -422,7 +422,8 @@ asio::awaitable<EtcdAnswer> EtcdLogin::Ask(std::string target, json::object body
       users_off_ = false;
     }
     // The password was right, but etcd has restarted or changed its users since the login.
-    const bool stale = why.message().contains("auth token") || why.message().contains("auth store");
+    const bool stale = absl::StrContains(why.message(), "auth token") ||
+                       absl::StrContains(why.message(), "auth store");
     if (logged_in) co_return stale ? absl::UnavailableError(why.message()) : why;
   }
 }
