@@ -48,10 +48,12 @@ struct ChangePrinter : grid::ActorOf<Changes> {
 // [store-actor]
 
 absl::Status RunMember(const std::string& folder, const std::vector<std::string>& members) {
+  // [store-host]
   const auto store = grid::MakeFolderStateStore(folder);
   if (!store.ok()) return store.status();
   grid::Node node({.local = members.front(), .members = members});
   node.Host("fs/dir", [store = *store] { return std::make_unique<SavedDirectory>(store); });
+  // [store-host]
   absl::Status status = grid::Serve<Chunks>(node.manager(), std::make_shared<MemoryChunks>());
   if (status.ok()) status = node.Start();
   if (!status.ok()) return status;
