@@ -100,7 +100,7 @@ struct ActorStats {
   // Queued messages that were reported as OK and never arrived, once for each subscriber.
   uint64_t publications_lost = 0;
   // Gauge: kinds whose last four starts here have failed, the last one within a minute. A successful
-  // start removes a kind. kInvalidArgument does not count as a failure.
+  // start removes a kind. kInvalidArgument and kNotFound do not count as failures.
   uint64_t kinds_failing = 0;
 };
 

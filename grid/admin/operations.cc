@@ -69,8 +69,7 @@ Operations::Outcome Stop(const Node& node, const std::string& actor) {
       co_await WithTimeout(request.limit + kTimeToEnd, node.starter().Stop(request));
   if (stopped.ok() && !stopped->killed) co_return Said(absl::StrCat(actor, " stopped", returns));
   const std::string killed =
-      absl::StrCat(actor, " was killed, because it had not stopped within ",
-                   request.limit / std::chrono::seconds(1), " s; its queued messages were dropped");
+      actor + " was killed before it had stopped; its queued messages were dropped";
   if (stopped.ok()) co_return absl::DataLossError(killed + returns);
   if (!absl::IsDeadlineExceeded(stopped.status())) {
     // Remove the member's name, because the caller knows it.

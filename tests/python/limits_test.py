@@ -54,8 +54,9 @@ def test_the_kill_of_an_actor_without_a_stop_hook_blames_none(member: grid.Node,
         member.start_actor("a/busy/1")
         with pytest.raises(grid.DeadlineExceeded):
             member.actor("a/busy/1").call("work", timeout=0.2)
-        with pytest.raises(grid.DataLoss, match="^a/busy/1 was killed before it had stopped"):
+        with pytest.raises(grid.DataLoss, match="a/busy/1 was killed before it had stopped") as raised:
             member.stop_actor("a/busy/1", limit=0.1)
+        assert "hook" not in str(raised.value)
 
 
 def test_a_plain_stop_hook_that_ends_late_does_not_fail_the_stop(member: grid.Node) -> None:

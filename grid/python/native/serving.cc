@@ -120,17 +120,15 @@ class PythonActor final : public Actor {
         store_(std::move(store)),
         start_(start.name.text(), {start.parameters.begin(), start.parameters.end()}) {
     OnOther(CoroutineBehaviour(std::bind_front(&PythonActor::Handle, this)));
+    BeforeStop(std::bind_front(&PythonActor::RunStopHook, this));
   }
   ~PythonActor() override { kind_->address(std::string_view("on_end"), number_); }
 
   asio::awaitable<absl::Status> OnStart(ActorContext& context) override {
     const auto state = std::make_shared<SavedState>(store_, context.name(), context.epoch());
     std::pair start(std::pair(start_, state), static_cast<int64_t>(context.epoch()));
-    const Outcome outcome = co_await AwaitJob(context, "on_start", start);
-    // The response is empty unless the actor has its own on_stop.
-    if (outcome.result.ok() && outcome.result->size() > 0)
-      BeforeStop(std::bind_front(&PythonActor::RunStopHook, this));
-    co_return state->WithFenceOfLoad(co_await Obey(context, outcome));
+    const absl::Status started = co_await RunHook(context, "on_start", std::move(start));
+    co_return state->WithFenceOfLoad(started);
   }
 
  private:

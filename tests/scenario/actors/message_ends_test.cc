@@ -11,6 +11,7 @@
 #include <set>
 #include <stdexcept>
 #include <string>
+#include <type_traits>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -87,7 +88,7 @@ class MessageEndsTest : public ::testing::Test {
       Kind kind{.path = *Path::Parse(path)};
       kind.factory =
           [this, needs_database](const StartArguments&) -> absl::StatusOr<std::unique_ptr<Actor>> {
-        if (needs_database && !database_) return absl::UnknownError("no database");
+        if (needs_database && !database_) return absl::Status(fault_, "no database");
         return std::make_unique<Worker>();
       };
       kind.activation = Activation::OnCall();
@@ -124,7 +125,8 @@ class MessageEndsTest : public ::testing::Test {
   // Returns the status that the sender gets.
   template <typename Request>
   absl::Status Send(int node, const std::string& actor, const CallPolicy& policy,
-                    const MessageType<Request, int>& type, const Request& request, bool gather) {
+                    const MessageType<Request, int>& type,
+                    const std::type_identity_t<Request>& request, bool gather) {
     std::optional<absl::Status> result;
     ActorSystem& actors = simulation_->actors(node);
     const Recipients to =
@@ -136,6 +138,7 @@ class MessageEndsTest : public ::testing::Test {
   }
 
   bool database_ = false;
+  absl::StatusCode fault_ = absl::StatusCode::kUnknown;
   std::vector<EndedCall> rows_;
   std::unique_ptr<CheckedSimulation> simulation_;
 };
@@ -193,7 +196,7 @@ TEST_F(MessageEndsTest, FailuresThatActorsAndCallersSeeEqualThoseCountedAndTrace
         got = Send(sender, actor, policy, kDo, 0, gather);
         code = fault == kNoKind ? kNotFound : kUnknown;
       }
-      if (waits || !got.ok()) ASSERT_EQ(got.code(), code) << step << ": " << got;
+      ASSERT_EQ(got.code(), waits || !got.ok() ? code : kOk) << step << ": " << got;
       expect(code);
       simulation_->RunFor(seconds(9));
       ASSERT_EQ(Traced(), expected) << "step " << step << ", fault " << fault << ", from " << sender
@@ -223,6 +226,13 @@ TEST_F(MessageEndsTest, EachPublicationOfARunEndsAtItsSubscriber) {
   simulation_->RunFor(seconds(5));
   EXPECT_EQ(Traced(), (Counts{{"OK", 16}, {"t/topic DATA_LOSS", 4}}));
   EXPECT_EQ(Counted(), (Counts{{"t/topic DATA_LOSS", 4}}));
+
+  for (int node = 0; node <= kClient; ++node) {
+    simulation_->actors(node).Topic("t/topic").Send(MessageType<int>{"other"}, 0, asio::detached);
+    simulation_->RunFor(seconds(5));
+    EXPECT_EQ(Counted()["t/topic UNIMPLEMENTED"], node + 1u);
+    EXPECT_EQ(Traced()["t/topic UNIMPLEMENTED"], node + 1u);
+  }
 }
 
 TEST_F(MessageEndsTest, TheSpanOfALocalMessageIsTheParentOfItsNestedCalls) {
@@ -275,12 +285,16 @@ TEST_F(MessageEndsTest, AKindIsReportedWhileItsStartsKeepFailing) {
   for (int key = 40; key < 45; ++key) EXPECT_FALSE(call(key).ok());
   simulation_->RunFor(seconds(61));
   EXPECT_THAT(reported(), IsEmpty());
+
+  fault_ = absl::StatusCode::kNotFound;
+  for (int key = 45; key < 60; ++key) EXPECT_FALSE(call(key).ok());
+  EXPECT_THAT(reported(), IsEmpty()) << "callers have named unknown keys";
 }
 
 TEST_F(MessageEndsTest, AllCallersOfAStopLearnOfItsKill) {
   Begin(1);
   ASSERT_TRUE(
-      Send(0, "t/worker/1", {.acknowledge = Acknowledgement::kDelivered}, kAwait, +kHang, false)
+      Send(0, "t/worker/1", {.acknowledge = Acknowledgement::kDelivered}, kAwait, kHang, false)
           .ok());
   std::vector<bool> killed;
   for (int node = 0; node < kMembers; ++node) {

@@ -71,7 +71,7 @@ asio::awaitable<void> WaitForCancellation() {
       asio::use_awaitable);
 }
 
-using StreamEnd = std::optional<absl::Status>;
+using StreamOutcome = std::optional<absl::Status>;
 
 struct ConformanceTest : ::testing::Test {
   ConformanceTest() {
@@ -96,9 +96,9 @@ struct ConformanceTest : ::testing::Test {
   }
 
   // Starts a stream handler that is a coroutine, and runs it as far as it goes.
-  std::shared_ptr<StreamEnd> Start(int id, Stream& stream, RequestContext& context,
-                                   std::string_view subroute = {}) {
-    auto end = std::make_shared<StreamEnd>();
+  std::shared_ptr<StreamOutcome> Start(int id, Stream& stream, RequestContext& context,
+                                       std::string_view subroute = {}) {
+    auto end = std::make_shared<StreamOutcome>();
     asio::co_spawn(io, std::get<StreamCoroutine>(Find(id, subroute)->function)(stream, context),
                    [end](std::exception_ptr error, absl::Status status) {
                      *end = error != nullptr ? absl::InternalError("thrown") : status;
@@ -117,7 +117,7 @@ struct ConformanceTest : ::testing::Test {
     backend->initial_payload = std::move(initial);
     Stream stream(backend);
     RequestContext context(kCaller, HandlerId{id}, subroute, RequestContext::kNoDeadline);
-    const std::shared_ptr<StreamEnd> end = Start(id, stream, context, subroute);
+    const std::shared_ptr<StreamOutcome> end = Start(id, stream, context, subroute);
     return {end->value_or(absl::UnavailableError("still running")), backend->output};
   }
 
@@ -240,7 +240,7 @@ TEST_F(ConformanceTest, BlockedStreamCountsItsCancel) {
   auto backend = std::make_shared<FakeStream>();
   Stream stream(backend);
   RequestContext context(kCaller, HandlerId{13}, "", RequestContext::kNoDeadline);
-  const std::shared_ptr<StreamEnd> end = Start(13, stream, context);
+  const std::shared_ptr<StreamOutcome> end = Start(13, stream, context);
   EXPECT_EQ(backend->output, Texts{"ready"});
   EXPECT_FALSE(end->has_value());
   EXPECT_EQ(Call(14, {})->text(), "blocked=1 cancelled=0");

@@ -155,8 +155,11 @@ absl::Status ActorCell::StopHookError() {
   if (!stop_hook_failed_) return absl::OkStatus();
   absl::Status cause = why();
   if (absl::IsDataLoss(cause)) return cause;
-  return absl::DataLossError(absl::StrCat(name().text(), ": the stop hook did not finish",
-                                          cause.ok() ? "" : ": ", cause.message()));
+  // Don't name the hook after a kill, because each Python actor has one, even without on_stop.
+  const char* const what =
+      killed() ? " was killed before it had stopped" : ": the stop hook did not finish";
+  return absl::DataLossError(
+      absl::StrCat(name().text(), what, cause.ok() ? "" : ": ", cause.message()));
 }
 
 }  // namespace grid::internal

@@ -41,8 +41,8 @@ class FailingKinds {
       return;
     }
     ++total_;
-    // A wrong name or parameter says nothing about the kind.
-    if (absl::IsInvalidArgument(result)) return;
+    // A wrong name or parameter, such as an unknown user's, says nothing about the kind.
+    if (absl::IsInvalidArgument(result) || absl::IsNotFound(result)) return;
     std::erase_if(kinds_, [now](const auto& one) { return one.second.at + kRemembered <= now; });
     if (kinds_.size() == kMaxKinds && !kinds_.contains(kind)) return;
     Failures& failures = kinds_[std::string(kind)];

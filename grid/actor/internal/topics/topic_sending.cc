@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "grid/actor/internal/send/actor_protocol.h"
+#include "grid/actor/internal/send/delivery_order.h"
 #include "grid/base/if_alive.h"
 #include "handlers/delivery.h"
 #include "handlers/recycling_new.h"
@@ -257,6 +258,13 @@ void PublisherCore::OnSingle(const SubscriberPtr& subscriber, const SingleSend& 
   subscriber->single = nullptr;
   subscriber->queue.OnRequestEnded();
   if (subscriber->by_name != nullptr && AwaitRoom(subscriber, outcome)) return Pump(lock);
+  // Record a refusal here, because no server has seen this message (message_ends.h).
+  if (subscriber->target->here && subscriber->by_name == nullptr && carrier_ != nullptr &&
+      IsRefusal(outcome) && !absl::IsDeadlineExceeded(outcome)) {
+    const TopicItemPtr& item = subscriber->queue[0].item->self;
+    carrier_->OnUnhandled(subscriber->target->target.name.text(),
+                          ForRequest(*to_, item, 0, subscriber->deadline), {}, outcome);
+  }
   // A message by name has had its retries.
   if (outcome.ok() || subscriber->by_name != nullptr) {
     subscriber->presence.OnResponse();
