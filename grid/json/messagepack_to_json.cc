@@ -189,11 +189,14 @@ class JsonPrinter {
     // Nest a document, as grid::Json and MinIO send it, unless that would convert back to other bytes.
     if (!is_str && (bytes.starts_with('{') || bytes.starts_with('['))) {
       JsonDocument document = ReadJson(bytes);
-      const bool exact = type.kind != Kind::kAny && type.kind != Kind::kJson;
-      if (exact) ShowWholeNumbers(document.value);
-      const std::string text = boost::json::serialize(document.value);
-      if (!document.error && (!exact || (text == bytes && !bytes.starts_with("{\"base64\":"))))
-        return void(out_ += text);
+      const auto converts_back = [&] {
+        ShowWholeNumbers(document.value);
+        return boost::json::serialize(document.value) == bytes &&
+               !bytes.starts_with("{\"base64\":");
+      };
+      if (!document.error &&
+          (type.kind == Kind::kAny || type.kind == Kind::kJson || converts_back()))
+        return void(out_ += bytes);
     }
     if (IsUtf8(bytes)) return PrintString(bytes);
     if (type.kind == Kind::kAny) return PrintString(absl::CHexEscape(Piece(bytes)));

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <array>
-#include <functional>
 #include <map>
 #include <string_view>
 #include <utility>
@@ -39,38 +38,48 @@ std::vector<std::string> NamesOf(const Flags& flags) {
   return names;
 }
 
-// Whether `text` has `stem` outside of its comments.
-bool Mentions(const std::string& text, const char* stem) {
+// In lower case, with - for _, and without quotes and comments.
+std::string Plain(const std::string& text) {
+  std::string plain;
   for (const absl::string_view line : absl::StrSplit(text, '\n')) {
-    if (line.find(stem) < line.find('#')) return true;
+    plain +=
+        absl::StrReplaceAll(line.substr(0, line.find('#')), {{"_", "-"}, {"\"", ""}, {"'", ""}});
+    plain += '\n';
   }
-  return false;
-}
-
-std::string Lower(const std::string& text) {
-  return absl::AsciiStrToLower(absl::StrReplaceAll(text, {{"_", "-"}, {"\"", ""}, {"'", ""}}));
+  return absl::AsciiStrToLower(plain);
 }
 
 // Finds misspelled security settings, and those among a program's own flags.
 bool ResemblesSecurity(const std::string& text) {
   return std::ranges::any_of(
-      std::array{"token", "tls", "mutual", "access-", "-rules", "jwt-", "client-tok",
+      std::array{"token", "tls", "mutual", "insecure:", "access-", "-rules", "jwt-", "client-tok",
                  "operator-tok", "minio-cred", "plugins", "http-calls"},
-      std::bind_front(Mentions, Lower(text)));
+      [plain = Plain(text)](const char* stem) { return plain.contains(stem); });
 }
 
-// Whether a security setting is a key in `written`, at any depth, or a protection is named at all. Faults
-// after the first document are otherwise tolerated, for the sake of files of version 1.
-bool HasSecuritySetting(const std::string& written) {
-  const std::string text = Lower(written);
-  for (const absl::string_view entry : absl::StrSplit(text, absl::ByAnyChar("\n,{["))) {
+// Whether an entry of `text` sets a security setting, or `text` names a protection at all. Faults after the
+// first document are otherwise tolerated, for the sake of files of version 1.
+bool SetsSecurity(const std::string& text, const char* separators = "\n") {
+  const std::string plain = Plain(text);
+  for (const absl::string_view entry : absl::StrSplit(plain, absl::ByAnyChar(separators))) {
     const size_t end = entry.find_first_of(":=");
     const std::string key(absl::StripAsciiWhitespace(entry.substr(0, end)));
-    if (end != entry.npos && HasTrait(NormalKey(key), Setting::kSecurity)) return true;
+    const bool sets = end != entry.npos || key.starts_with("--") || key == "insecure";
+    if (sets && HasTrait(NormalKey(key), Setting::kSecurity)) return true;
   }
   return std::ranges::any_of(DefaultSettings(), [&](const Setting& setting) {
-    return setting.Has(Setting::kNotEmpty) && Mentions(text, setting.flag + 2);
+    return setting.Has(Setting::kNotEmpty) && plain.contains(setting.flag + 2);
   });
+}
+
+// Whether `root` has a security setting at any depth, such as below a heading.
+bool HidesSecurity(const YAML::Node& root) {
+  std::vector<YAML::Node> keys;
+  const std::vector<YAML::Node> scalars = ScalarsOf(root, &keys);
+  return std::ranges::any_of(scalars,
+                             [](const auto& node) { return SetsSecurity(node.Scalar()); }) ||
+         std::ranges::any_of(keys,
+                             [](const auto& key) { return SetsSecurity(key.Scalar() + ":"); });
 }
 
 // Whether the wrong one of two values for `key` could open the node to strangers, or join it to them.
@@ -116,7 +125,7 @@ class Reader {
   absl::StatusOr<std::vector<CLI::ConfigItem>> Read() {
     const absl::StatusOr<std::vector<YAML::Node>> documents = file_.Parse();
     if (!documents.ok()) return documents.status();
-    if (ResemblesSecurity(file_.skipped()) || HasSecuritySetting(file_.skipped())) {
+    if (ResemblesSecurity(file_.skipped()) || SetsSecurity(file_.skipped(), "\n,{[")) {
       return absl::InvalidArgumentError(
           absl::StrCat(file_.warnings().back(), ", but it has a security setting"));
     }
@@ -131,16 +140,14 @@ class Reader {
   absl::Status ReadDocument(const YAML::Node& root) {
     if (!root.IsMap()) {
       const absl::Status error = file_.Wrong(root, "not a map of flags to values");
-      return HasSecuritySetting(YAML::Dump(root)) ? error
-                                                  : file_.Tolerate(root, error, "this document");
+      return HidesSecurity(root) ? error : file_.Tolerate(root, error, "this document");
     }
     for (const auto& entry : root) {
       absl::Status added = Add(entry.first, entry.second);
       if (added.ok()) continue;
-      if (absl::IsAlreadyExists(added) || ResemblesSecurity(entry.first.Scalar()) ||
-          HasSecuritySetting(YAML::Dump(entry.first) + ":"))
-        return added;
-      if (HasSecuritySetting(YAML::Dump(entry.second))) {
+      const std::string key = entry.first.Scalar() + ":";
+      if (absl::IsAlreadyExists(added) || ResemblesSecurity(key) || SetsSecurity(key)) return added;
+      if (HidesSecurity(entry.first) || HidesSecurity(entry.second)) {
         return absl::InvalidArgumentError(
             absl::StrCat(added.message(), "; it has a security setting below it"));
       }

@@ -191,7 +191,7 @@ absl::Status YamlFile::WrongAt(const YAML::Mark& mark, const std::string& why) c
   return absl::InvalidArgumentError(absl::StrCat(name_, ":", line + 1, ": ", why, advice));
 }
 
-std::vector<YAML::Node> ScalarsOf(const YAML::Node& root) {
+std::vector<YAML::Node> ScalarsOf(const YAML::Node& root, std::vector<YAML::Node>* keys) {
   std::vector<YAML::Node> scalars, open = {root};
   std::multimap<int, YAML::Node> seen;  // by offset: an alias may refer to what contains it
   while (!open.empty()) {
@@ -205,6 +205,7 @@ std::vector<YAML::Node> ScalarsOf(const YAML::Node& root) {
     for (const auto& entry : node) {
       if (node.IsSequence()) open.push_back(entry);
       if (!node.IsMap()) continue;
+      if (keys != nullptr) keys->push_back(entry.first);
       open.push_back(entry.first);
       open.push_back(entry.second);
     }

@@ -51,8 +51,8 @@ class YamlFile {
   std::string skipped_;
 };
 
-// All keys and values in `root`, at any depth, each once.
-std::vector<YAML::Node> ScalarsOf(const YAML::Node& root);
+// All keys and values in `root`, at any depth, each once. `keys` also gets the keys, unless it is null.
+std::vector<YAML::Node> ScalarsOf(const YAML::Node& root, std::vector<YAML::Node>* keys = nullptr);
 
 }  // namespace grid::admin
 

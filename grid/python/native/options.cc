@@ -91,7 +91,8 @@ NodeSettings ReadOptions(PyObject* given, std::shared_ptr<LogSink> log) {
   for (Py_ssize_t position = 0; PyDict_Next(given, &position, &key, &value) != 0;) {
     std::string name;
     Read(key, "option", name);
-    const auto row = std::ranges::find(rows, name, &Setting::name);
+    const auto row =
+        std::ranges::find(rows, absl::StrReplaceAll(name, {{"-", "_"}}), &Setting::name);
     const bool protects = name == "token" || (row != rows.end() && row->Has(Setting::kNotEmpty));
     if (protects && PyUnicode_Check(value) && PyUnicode_GetLength(value) == 0)
       Raise(PyExc_ValueError, name + " " + admin::kEmptyProtection);

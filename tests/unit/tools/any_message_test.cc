@@ -118,6 +118,7 @@ TEST(AnyMessageTest, TimesAreReadable_AndDocumentsInBytesAreNested) {
   EXPECT_EQ(ShowsRaw("\xc4\x07{\"a\":1}"), R"({"a":1})");
   EXPECT_EQ(ShowsRaw("\xa7{\"a\":1}"), R"("{\"a\":1}")") << "a string stays one";
   EXPECT_EQ(ShowsRaw("\xc4\x02{x"), R"("{x")");
+  EXPECT_NE(ShowsRaw("\xc4\x07[1e999]"), "null") << "a number beyond a double's range";
 }
 
 }  // namespace

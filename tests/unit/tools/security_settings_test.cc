@@ -24,6 +24,7 @@ constexpr const char* kIgnoredPlaces[] = {
     "---\nheading:\n  deeper:\n    - other: 1\n      KEY: ONE\n",
     "---\nheading: {other: 1, \"KEY\": ONE}\n",
     "---\nheading: [--KEY=ONE]\n",
+    "---\nheading: [--zone, \"a#b\", --KEY, ONE]\n",
     "---\nheading: |\n  KEY: ONE\n",
     "---\nzone:\n  KEY: ONE\n",
     "---\n- KEY: ONE\n",
@@ -87,6 +88,7 @@ TEST_F(SecuritySettingsTest, OtherSettingsAreToleratedThere) {
   for (const char* place : kIgnoredPlaces) EXPECT_EQ(Refusal(place, "etcd-prefix"), "") << place;
   for (const char* place : kRepetitions) EXPECT_EQ(Refusal(place, "zone"), "") << place;
   EXPECT_EQ(Refusal("---\nteam:\n  user: admin\n  is-admin: 1\n  # etcd-cert: a\n", ""), "");
+  EXPECT_EQ(Refusal("---\nnote: \"ask, admin: bob\"\n---\nx: [\n# admin: a, listen: b\n", ""), "");
 }
 
 TEST_F(SecuritySettingsTest, EveryCredentialHasTheTrait) {
