@@ -39,7 +39,7 @@ std::vector<std::string> NamesOf(const Flags& flags) {
 }
 
 // In lower case, with - for _, and without quotes and comments.
-std::string Plain(const std::string& text) {
+std::string Simplified(const std::string& text) {
   std::string plain;
   for (const absl::string_view line : absl::StrSplit(text, '\n')) {
     plain +=
@@ -54,13 +54,13 @@ bool ResemblesSecurity(const std::string& text) {
   return std::ranges::any_of(
       std::array{"token", "tls", "mutual", "insecure:", "access-", "-rules", "jwt-", "client-tok",
                  "operator-tok", "minio-cred", "plugins", "http-calls"},
-      [plain = Plain(text)](const char* stem) { return plain.contains(stem); });
+      [plain = Simplified(text)](const char* stem) { return plain.contains(stem); });
 }
 
 // Whether an entry of `text` sets a security setting, or `text` names a protection at all. Faults after the
 // first document are otherwise tolerated, for the sake of files of version 1.
 bool SetsSecurity(const std::string& text, const char* separators = "\n") {
-  const std::string plain = Plain(text);
+  const std::string plain = Simplified(text);
   for (const absl::string_view entry : absl::StrSplit(plain, absl::ByAnyChar(separators))) {
     const size_t end = entry.find_first_of(":=");
     const std::string key(absl::StripAsciiWhitespace(entry.substr(0, end)));

@@ -34,8 +34,8 @@ grid::asio::awaitable<size_t> AddToAll(grid::Node& node) {
   const auto all = grid::As<Cart>(node.To(carts, grid::Routing::All()));
   const auto results = co_await all.Add.GatherAll(1);
   // [cart-gather]
-  Require(results.ok(), results.status().ToString());
-  co_return results->size();
+  Require(results.status().ok(), results.status().ToString());
+  co_return results.size();
 }
 
 void UseCarts(grid::Node& node) {
