@@ -33,7 +33,7 @@ using ::testing::IsEmpty;
 using Counts = std::map<std::string, uint64_t>;  // by kind and status
 
 // The request is a Behaviour. kDefer hands the Reply to the handler.
-constexpr MessageType<int, int> kDo{"do"}, kDefer{"defer"}, kAwait{"await"}, kUnknown{"unknown"};
+constexpr MessageType<int, int> kDo{"do"}, kDefer{"defer"}, kAwait{"await"}, kUnhandled{"unknown"};
 constexpr MessageType<std::string, int> kUndecodable{"do"};
 constexpr MessageType<int, int> kRelay{"relay"};
 enum Behaviour { kSucceed, kFail, kThrow, kHang, kBehaviours };
@@ -182,7 +182,7 @@ TEST_F(MessageEndsTest, FailuresThatActorsAndCallersSeeEqualThoseCountedAndTrace
         code = std::array{kOk, kDataLoss, kInternal, waits ? kDeadlineExceeded : kOk}.at(
             static_cast<size_t>(behaviour));
       } else if (fault == kUnknownType) {
-        got = Send(sender, actor, policy, kUnknown, 0, gather);
+        got = Send(sender, actor, policy, kUnhandled, 0, gather);
         code = kUnimplemented;
       } else if (fault == kBadBody) {
         got = Send(sender, actor, policy, kUndecodable, std::string("text"), gather);
