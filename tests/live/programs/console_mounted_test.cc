@@ -224,10 +224,10 @@ TEST_F(MountedConsoleTest, NamesASlowHandler_AndKeepsItsLatency_InANarrowWindow)
 }
 
 TEST_F(MountedConsoleTest, FindsOneNameAmongThousands) {
-  constexpr size_t kCarts = 5'000;
+  constexpr size_t kCarts = 5'000;  // they sort before the fixture's actors
   std::vector<std::future<absl::StatusOr<Registration>>> held;
   for (size_t i = 0; i < kCarts; ++i) {
-    held.push_back(node_.directory().Register(*Name::Parse(absl::StrCat("shop/Cart/", i, "-eu")),
+    held.push_back(node_.directory().Register(*Name::Parse(absl::StrCat("app/Cart/", i, "-eu")),
                                               Holding::kExclusive, {}, kLimit,
                                               boost::asio::use_future));
   }
