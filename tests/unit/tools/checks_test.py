@@ -216,6 +216,7 @@ class Changed(CheckTest):
             "lost.cc": before.replace("#include <map>\n", ""),
             "replaced.cc": before.replace("a.h", "b.h"),
             "gained.cc": "#include <set>\n" + before,
+            "commented.cc": before + "  // A comment.\n",
             "header_moved.cc": before.replace("grid/", "grid/io/"),
         }
         self.commit(dict.fromkeys([*after, "old.cc"], before))
