@@ -194,7 +194,8 @@ TEST_F(MessageEndsTest, FailuresThatActorsAndCallersSeeEqualThoseCountedAndTrace
         code = kResourceExhausted;
       } else {
         got = Send(sender, actor, policy, kDo, 0, gather);
-        code = fault == kNoKind ? kNotFound : kUnknown;
+        // An acknowledged message is in the mailbox when the start fails, and is dropped with it.
+        code = fault == kNoKind ? kNotFound : got.ok() ? kUnavailable : kUnknown;
       }
       ASSERT_EQ(got.code(), waits || !got.ok() ? code : kOk) << step << ": " << got;
       expect(code);
@@ -230,8 +231,9 @@ TEST_F(MessageEndsTest, EachPublicationOfARunEndsAtItsSubscriber) {
   for (int node = 0; node <= kClient; ++node) {
     simulation_->actors(node).Topic("t/topic").Send(MessageType<int>{"other"}, 0, asio::detached);
     simulation_->RunFor(seconds(5));
-    EXPECT_EQ(Counted()["t/topic UNIMPLEMENTED"], node + 1u);
-    EXPECT_EQ(Traced()["t/topic UNIMPLEMENTED"], node + 1u);
+    const uint64_t attempts = static_cast<uint64_t>(node + 1) * CallPolicy().attempts;
+    EXPECT_EQ(Counted()["t/topic UNIMPLEMENTED"], attempts);
+    EXPECT_EQ(Traced()["t/topic UNIMPLEMENTED"], attempts);
   }
 }
 

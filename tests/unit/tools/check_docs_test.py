@@ -162,7 +162,7 @@ class KitHeaders(TreeTest):
 
 
 class Quotations(TreeTest):
-    PAGE = "grid/docs/troubleshooting.md"
+    PAGE = "grid/docs/reference/troubleshooting.md"
 
     def test_joined_literals_and_variable_parts_pass(self) -> None:
         self.write("grid/a.cc", """Log('"', "http://a is "\n  "full", name, " for now");""")
