@@ -168,7 +168,8 @@ std::span<const NodeOption> NodeOptionTable() {
   static constexpr auto kTable = [] {
     std::array<NodeOption, std::size(kPublicRows)> table{};
     std::ranges::transform(kPublicRows, table.begin(), [](const PublicRow& row) {
-      return NodeOption{NodeOption::Subject{row.group}, row.flag, row.name, row.field, row.help};
+      return NodeOption{static_cast<NodeOption::Subject>(row.group), row.flag, row.name, row.field,
+                        row.help};
     });
     return table;
   }();
