@@ -146,7 +146,11 @@ class Reader {
       absl::Status added = Add(entry.first, entry.second);
       if (added.ok()) continue;
       const std::string key = entry.first.Scalar() + ":";
-      if (absl::IsAlreadyExists(added) || ResemblesSecurity(key) || SetsSecurity(key)) return added;
+      // Other programs' documents use these words as headings.
+      const bool is_heading = entry.second.IsMap() && (key == "admin:" || key == "listen:");
+      if (absl::IsAlreadyExists(added) || ResemblesSecurity(key) ||
+          (!is_heading && SetsSecurity(key)))
+        return added;
       if (HidesSecurity(entry.first) || HidesSecurity(entry.second)) {
         return absl::InvalidArgumentError(
             absl::StrCat(added.message(), "; it has a security setting below it"));

@@ -205,7 +205,7 @@ std::vector<YAML::Node> ScalarsOf(const YAML::Node& root, std::vector<YAML::Node
     for (const auto& entry : node) {
       if (node.IsSequence()) open.push_back(entry);
       if (!node.IsMap()) continue;
-      if (keys != nullptr) keys->push_back(entry.first);
+      if (keys != nullptr && !entry.second.IsMap()) keys->push_back(entry.first);
       open.push_back(entry.first);
       open.push_back(entry.second);
     }

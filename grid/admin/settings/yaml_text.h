@@ -51,7 +51,8 @@ class YamlFile {
   std::string skipped_;
 };
 
-// All keys and values in `root`, at any depth, each once. `keys` also gets the keys, unless it is null.
+// All keys and values in `root`, at any depth, each once. `keys`, unless it is null, also gets the keys
+// that are no headings of maps.
 std::vector<YAML::Node> ScalarsOf(const YAML::Node& root, std::vector<YAML::Node>* keys = nullptr);
 
 }  // namespace grid::admin

@@ -104,12 +104,12 @@ TEST(Gridnode, ASettingsFileOfVersion1Starts_AndNoFileHarmsARunningNode) {
   const TempDir dir;
   const std::string file = dir.File("node.yaml");
   WriteFile(file, absl::StrCat("{local: '", names.node, "', peer: '", names.dialler, "',\n",
-                               " local: nonsense,\n peer: '", names.dialled,
+                               " zone: a, zone: b,\n peer: '", names.dialled,
                                "'},\n---\nlater: key\n", "io-threads: abc\n"));
   const std::unique_ptr<Process> node =
       StartNode({"--config", file, "--admin", AddressOf(names.other)});
   ASSERT_NE(node, nullptr);
-  for (const char* warning : {":2: local is listed twice; the first value counts",
+  for (const char* warning : {":2: zone is listed twice; the first value counts",
                               ":3: peer is listed twice; all its values count", ":3: stray \",\"",
                               ":5: later: unknown", ":6: io-threads: "}) {
     EXPECT_TRUE(node->WaitForStderr("warning: " + file + warning, kLimit)) << node->err();

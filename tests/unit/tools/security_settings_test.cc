@@ -29,7 +29,7 @@ constexpr const char* kIgnoredPlaces[] = {
     "---\nzone:\n  KEY: ONE\n",
     "---\n- KEY: ONE\n",
     "---\nKEY=ONE\n",
-    "---\nKEY:\n  value: ONE\n",
+    "---\nKEY: [[ONE]]\n",
     "---\n{zone: a}, KEY: ONE\n",
 };
 constexpr const char* kRepetitions[] = {"KEY: ONE\nKEY: TWO\n", "KEY: ONE\n---\nKEY: TWO\n"};
