@@ -48,7 +48,7 @@ Operations::Outcome Drain(const Node& node) {
   co_return done;
 }
 
-// The actor, if it runs on this member.
+// Returns the actor with this name, or nothing if it does not run on this member.
 std::optional<internal::LocalActor> FindActor(const Node& node, const Name& name) {
   for (internal::LocalActor& actor :
        internal::SystemCore::Of(node.actors()).ActorsUnder(*Path::Parse(name.text()))) {

@@ -300,7 +300,7 @@ class TransportCore final : public std::enable_shared_from_this<TransportCore> {
     strand_.Begin(
         [self = shared_from_this()](const error_code& ec, size_t size) { self->OnRead(ec, size); },
         [&](auto handler) {
-          // Asio's own cache ends with each run of the io_context, so a postponed read would allocate.
+          // Use our recycling allocator, because Asio frees its own cache after each run of the io_context.
           channel_.Read(room, asio::bind_allocator(RecyclingAllocator<void>(), std::move(handler)));
         });
   }

@@ -70,7 +70,8 @@ constexpr LimitSyntax kMillisecondSyntax = {
       return ms % 1000 == 0 ? absl::StrCat(ms / 1000, "s") : absl::StrCat(ms, "ms");
     }};
 
-// A negative `initial` stands for a default that is no number.
+// Adds a flag that checks its range. --help shows `initial` as the default, unless it is negative, because
+// such a value means "automatic".
 CLI::Option* AddLimitFlag(CLI::App& app, const Setting& setting, LimitSyntax syntax,
                           int64_t initial, const std::function<void(uint64_t)>& set) {
   const uint64_t least = setting.rules.least;

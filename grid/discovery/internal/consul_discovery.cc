@@ -137,7 +137,8 @@ class ConsulDiscovery final : public Discovery {
       if (!unregistered_.ok()) context_.report(unregistered_);
       uint64_t next = 0;
       if (!absl::SimpleAtoi(response->fields["x-consul-index"], &next) || next == 0) next = 1;
-      // After a restart the index begins again, and a query for the old one would wait in vain.
+      // Reset an index that has gone backwards, as after a restart of Consul, because a query for the old
+      // one would block.
       index = next < index ? 0 : next;
       co_await query_->Pause(kBetweenQueries);
     }

@@ -23,7 +23,7 @@ constexpr std::chrono::seconds kWatchOverdue{10};
 // Between two requests, so that a server that ends each watch at once is not asked in a tight loop.
 constexpr std::chrono::milliseconds kBetweenWatches{250};
 
-// A new list cures it, so it is not reported.
+// The error for HTTP 410. Follow does not report it, because the next list gets a current version.
 absl::Status VersionTooOld() { return absl::AbortedError("the resourceVersion is too old"); }
 
 absl::Status KubernetesError(int code, const std::string& body) {

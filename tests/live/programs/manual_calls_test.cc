@@ -138,7 +138,6 @@ asio::awaitable<absl::Status> ShowSizes(grid::Connection peer) {
 }
 // [stream-caller]
 
-// [value-types]
 enum class State { kOnline, kHealing };
 
 struct Drive {
@@ -154,7 +153,6 @@ absl::Status EncodeAndDecode(const Drive& drive, Drive& copy) {
   const absl::Status encoded = grid::Encode(drive, bytes);
   return encoded.ok() ? grid::Decode(bytes.view(), copy) : encoded;
 }
-// [value-types]
 
 // [test-a-handler]
 TEST(DiskTest, NamesTheMissingDrive) {
@@ -238,7 +236,6 @@ TEST_F(ManualCalls, StreamCarriesBothDirections) {
   EXPECT_TRUE(shown.get().ok());
 }
 
-// [reused-values]
 using Drives = std::vector<Drive>;
 constexpr grid::SingleHandler<grid::NoPayload, grid::Reused<Drives>> kDrives{grid::HandlerId{40}};
 
@@ -254,7 +251,6 @@ absl::StatusOr<size_t> CountDrives(const grid::Connection& peer) {
   const Drives& drives = **response;
   return drives.size();
 }
-// [reused-values]
 
 TEST_F(ManualCalls, ReusedResponseArrives) {
   ASSERT_TRUE(ServeDrives(server_, Drives(3)).ok());
@@ -353,7 +349,6 @@ TEST(ManualSecurity, ServerDemandsClientCertificates) {
   const live::CertificateFiles alice_files = authority.Issue("alice", "");
   const std::string url = live::Names("https").node;
 
-  // [mutual-tls]
   constexpr grid::SingleHandler<std::string, std::string> kGreet{grid::HandlerId{13}};
 
   grid::Manager server({.local = url,  // must be https, such as "https://10.0.0.1:7420"
@@ -378,7 +373,6 @@ TEST(ManualSecurity, ServerDemandsClientCertificates) {
   status.Update(client.Start());
   const absl::StatusOr<std::string> greeting =  // "hello CN=alice,O=Grid Test"
       kGreet.CallBlocking(client.Connection(url), "hello", {.wait_for_ready = true});
-  // [mutual-tls]
   ASSERT_TRUE(status.ok()) << status;
   ASSERT_TRUE(greeting.ok()) << greeting.status();
   EXPECT_EQ(*greeting, "hello CN=alice,O=Grid Test");

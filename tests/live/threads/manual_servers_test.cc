@@ -69,7 +69,6 @@ TEST(ManualServers, CancellationEndsAWait) {
   EXPECT_TRUE(absl::IsUnavailable(taken.get_future().get()));
 }
 
-// [tailed-log]
 using Record = grid::WithAttachment<size_t>;  // its offset, and its bytes
 constexpr grid::StreamHandler<size_t, grid::NoPayload, Record> kTail{grid::HandlerId{20}};
 
@@ -120,7 +119,6 @@ class Log {
   std::vector<grid::Attachment> records_;
   std::map<const void*, std::function<void()>> waiting_;
 };
-// [tailed-log]
 
 TEST(ManualServers, DrainEndsAWaitingAndAPausedConsumer) {
   constexpr size_t kRecords = 80;

@@ -129,7 +129,6 @@ TEST_F(ManualStripedUpload, CommitsNothingIfTooFewDisksAcceptData) {
   EXPECT_TRUE(files_.empty());
 }
 
-// [quorum-upload]
 // The object's name opens the stream, and the handler's status is its result.
 constexpr grid::StreamHandler<std::string, std::string, grid::NoPayload> kStore{grid::HandlerId{4}};
 
@@ -144,9 +143,7 @@ asio::awaitable<absl::Status> Replicate(grid::PeerGroup replicas, std::string na
   const auto acks = co_await upload->Finish();
   co_return acks.status();
 }
-// [quorum-upload]
 
-// [quorum-stripes]
 // Each stripe has one shard for each disk. The upload may lose one disk.
 absl::Status WriteStripes(const grid::PeerGroup& servers,
                           const std::vector<grid::PeerRequest<std::string>>& disks,
@@ -158,7 +155,6 @@ absl::Status WriteStripes(const grid::PeerGroup& servers,
   }
   return upload->FinishBlocking().status();
 }
-// [quorum-stripes]
 
 struct TemporaryFile {
   absl::Status Append(const std::string& chunk) {
@@ -189,7 +185,6 @@ asio::awaitable<absl::Status> Receive(grid::Manager& manager, TemporaryFile file
 }
 // [replica-handler]
 
-// [resumed-download]
 struct Position {
   std::string name;
   size_t offset = 0;
@@ -214,7 +209,6 @@ asio::awaitable<absl::StatusOr<std::string>> Download(grid::PeerGroup replicas, 
     if (untried.empty()) co_return status;
   }
 }
-// [resumed-download]
 
 // Three replicas on the virtual clock. Node 0 is also the caller.
 class ManualReplicas : public ::testing::Test {
