@@ -317,5 +317,23 @@ TEST(RosterDepartures, AreOrderlyStopsAndRemovals_ButNoCrashesAndNoListedMembers
   EXPECT_EQ(roster.Departed(), departed);
 }
 
+// Publishers wait for the subscribers of a member that has stopped in order, and not of one that has crashed.
+TEST(RosterViewTest, MarksTheStopOfAMember_IfOnlyItsLeaveHasArrived) {
+  Roster client({.self = "client", .client = true}, kStart);
+  client.Hear({Up("crashed", 1), Up("left", 1)}, 1);
+  Roster leaver({.self = "left"}, kStart);
+  leaver.Leave();
+  Parcel farewell{.number = 1};
+  leaver.AddUnheard(farewell);
+  client.Hear(farewell.facts, 2);
+  client.Hear({Standing("crashed", 1, kDownStanding)}, 3);
+  const std::vector<Member> members = client.View();
+  ASSERT_EQ(members.size(), 2u);
+  for (const Member& member : members) {
+    EXPECT_EQ(member.state, MemberState::kDown);
+    EXPECT_EQ(member.Attribute(Member::kStopping), member.name == "left" ? "done" : "");
+  }
+}
+
 }  // namespace
 }  // namespace grid::internal

@@ -327,6 +327,7 @@ void AddPub(CLI::App& app, Command* chosen) {
   CLI::App* command =
       AddMessage(app, "pub", "publish a message to a topic's subscribers: actors and `gridctl sub`",
                  flags.get());
+  command->get_option("PATH")->description("the topic");
   command->footer(
       "Fails if a subscriber was not reached. Succeeds at once if there are no subscribers.");
   AddJsonFlag(*command, &flags->json, "print a JSON object: reached, failed");
