@@ -9,7 +9,7 @@ import subprocess
 import sys
 import types
 from collections.abc import AsyncIterator, Iterable, Iterator
-from typing import Generic, TypeVar
+from typing import Generic, NamedTuple, TypedDict, TypeVar
 
 import pytest
 
@@ -322,6 +322,70 @@ def test_a_caller_sends_no_incomplete_record(in_cpp, stubs):
             with pytest.raises((TypeError, grid.InvalidArgument), match="chunks"):
                 home.Create("a", chunks)
         assert home.List() == {}
+
+
+class Counted(TypedDict):
+    count: int
+
+
+class Wrapped(NamedTuple):
+    record: Counted
+
+
+# The server takes any value, as C++ takes a nil element, a short tuple or a struct with a missing field.
+@pytest.mark.parametrize("kind, right, wrong", [
+    (list[int], [1, 2], [1, None]),
+    (dict[str, float], {"a": 1.5}, {"a": None}),
+    (tuple[int, int], (1, 2), (1,)),
+    (tuple[int, int] | None, None, (1, 2, 3)),
+    (Wrapped, Wrapped({"count": 3}), Wrapped({"cuont": 3})),
+])
+def test_a_caller_sends_no_value_with_a_wrong_part(member, kind, right, wrong):
+    class Sink:
+        def Put(self, value: kind) -> None: ...
+
+    @grid.named("Sink")
+    class AnySink:
+        def Put(self, value: object) -> None: ...
+
+    received = []
+    grid.serve(member, AnySink, types.SimpleNamespace(Put=received.append))
+    with member, grid.Client(member.name) as client:
+        grid.remote(Sink, client).Put(right)
+        with pytest.raises((TypeError, grid.InvalidArgument), match="value"):
+            grid.remote(Sink, client).Put(wrong)
+    assert len(received) == 1
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_an_upload_fails_if_its_function_is_a_hidden_generator(member, is_async):
+    class Reading:
+        def Put(self, rows: Iterable[int]) -> None: ...
+
+    def put(rows):
+        yield from rows
+
+    async def put_async(rows):
+        return put(rows)
+
+    grid.serve(member, Reading, types.SimpleNamespace(Put=put_async if is_async else lambda rows: put(rows)))
+    with member, grid.Client(member.name) as client, pytest.raises(grid.Error, match="can't be a generator"):
+        grid.remote(Reading, client).Put([1])
+
+
+def test_an_implementation_keeps_the_order_of_its_parameters(member):
+    class Numbers:
+        def Subtract(self, a: int, b: int) -> int: ...
+
+    class Swapped(grid.Actor):
+        def Subtract(self, b, a):
+            return a - b
+
+    with pytest.raises(TypeError, match="Numbers.Subtract .* order a, b"):
+        grid.serve(member, Numbers, types.SimpleNamespace(Subtract=lambda b, a: a - b))
+    with pytest.raises(TypeError, match="Numbers.Subtract .* order a, b"):
+        grid.implements(Numbers)(Swapped)
+    grid.serve(member, Numbers, types.SimpleNamespace(Subtract=lambda x, y: x - y))
 
 
 Row = TypeVar("Row")

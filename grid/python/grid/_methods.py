@@ -50,16 +50,17 @@ def _takes_none(kind: Any) -> bool:
     return check is None or type(None) in check.classes
 
 
-def _has_record(kind: Any) -> bool:
-    return typing.is_typeddict(kind) or any(map(_has_record, typing.get_args(kind)))
+def _has_parts(kind: Any) -> bool:
+    check = Form(kind)._check
+    return check is not None and bool(check.parts or check.convert)
 
 
-class _RecordForm(Form):
-    """Checks what it sends if that `has_record`, because C++ would read a missing field as its default."""
+class _CheckedForm(Form):
+    """Checks what it sends if that `has_parts`, because C++ would read a missing or nil part as its default."""
 
-    def __init__(self, kind: Any, has_record: bool, limited: bool) -> None:
+    def __init__(self, kind: Any, has_parts: bool, limited: bool) -> None:
         super().__init__(kind, limited=limited)
-        self._sent = Form(kind) if has_record else None
+        self._sent = Form(kind) if has_parts else None
 
     def _pack(self, value: Any) -> Any:
         payload = super()._pack(value)
@@ -102,11 +103,11 @@ class _AttachmentForm(Form):
         return decoded if self.is_shared else decoded.data
 
 
-class _ValueForm(_RecordForm):
+class _ValueForm(_CheckedForm):
     """A result or a stream's item. It refuses a None that C++ would read as 0 or as an empty value."""
 
     def __init__(self, kind: Any, limited: bool = False) -> None:
-        super().__init__(kind, _has_record(kind), limited)
+        super().__init__(kind, _has_parts(kind), limited)
         self._kind, self._takes_none = kind, _takes_none(kind)
 
     def _pack(self, value: Any) -> Any:
@@ -124,14 +125,14 @@ def _form_of(kind: Any, limited: bool = False) -> Form:
     return (_AttachmentForm if kind in _ATTACHMENTS else _ValueForm)(kind, limited)
 
 
-class _ParametersForm(_RecordForm):
+class _ParametersForm(_CheckedForm):
     """A function's arguments in their order. They travel as a map by name, and perhaps an attachment."""
 
     def __init__(self, fields: dict[str, tuple[Any, Any]], attachment: Any) -> None:
         """`fields` has the type and the default of each."""
         record = typing.cast(Any, typing.TypedDict)(
             "parameters", {name: NotRequired[kind] for name, (kind, _) in fields.items()})
-        super().__init__(record | None, any(_has_record(kind) for kind, _ in fields.values()), True)
+        super().__init__(record | None, any(_has_parts(kind) for kind, _ in fields.values()), True)
         self._never_none = [name for name, (kind, _) in fields.items() if not _takes_none(kind)]
         self._attachment = _AttachmentForm(attachment) if attachment else None
         self._defaults = {name: None if default is _EMPTY and type(None) in typing.get_args(kind) else default
@@ -177,6 +178,7 @@ class Method:
                 raise TypeError(f"{self.name}: {name!r} needs an annotation")
         if any(one.kind is not one.POSITIONAL_OR_KEYWORD for one in parameters):
             raise TypeError(f"{self.name}: each parameter needs a position and a name, so no *, ** or /")
+        self.parameters = [one.name for one in parameters]
         self.count, last, result = len(parameters), parameters and hints[parameters[-1].name], hints["return"]
         item_in, item_out, attachment = _item_of(last), _item_of(result), last if last in _ATTACHMENTS else None
         self.reads, self.writes = item_in is not None, item_out is not None

@@ -58,7 +58,17 @@ def _implementation(owner: object, interface: type, method: Method) -> Any:
     if not callable(function) or getattr(function, "__func__", function) in declared:
         name = (owner if isinstance(owner, type) else type(owner)).__name__
         raise TypeError(f"{name} does not implement {method.attribute} of {interface.__name__}")
+    _check_order(method, function)
     return function
+
+
+def _check_order(method: Method, function: Callable[..., Any]) -> None:
+    """Refuses swapped parameters, because the function gets its arguments by position."""
+    with contextlib.suppress(ValueError):  # a built-in function may have no signature
+        shared = [name for name in inspect.signature(function).parameters if name in method.parameters]
+        if shared != sorted(shared, key=method.parameters.index):
+            raise TypeError(f"{method.name} needs a function with its parameters in the order "
+                            + ", ".join(method.parameters))
 
 
 def _handler_of(method: Method, function: Callable[..., Any]) -> Callable[..., Any]:
@@ -68,8 +78,13 @@ def _handler_of(method: Method, function: Callable[..., Any]) -> Callable[..., A
     async def respond_async(arguments: list[Any]) -> Any:
         return await function(*arguments)
 
+    def refuse_generator(is_generator: bool) -> None:
+        if is_generator and not method.writes:
+            raise TypeError(f"{method.name} returns no Iterator, so its function can't be a generator")
+
     def stream(arguments: list[Any], *items: object) -> Iterator[Any]:
         result = function(*arguments, *items)
+        refuse_generator(inspect.isgenerator(result) or inspect.isasyncgen(result))
         if method.writes:
             yield from result
         elif inspect.isawaitable(result):
@@ -81,6 +96,7 @@ def _handler_of(method: Method, function: Callable[..., Any]) -> Callable[..., A
         result = function(*arguments, *items)
         if inspect.isawaitable(result):
             result = await result
+        refuse_generator(inspect.isgenerator(result) or inspect.isasyncgen(result))
         if not method.writes:
             if not method.returns_none:
                 yield result
@@ -91,8 +107,7 @@ def _handler_of(method: Method, function: Callable[..., Any]) -> Callable[..., A
 
     inner = inspect.unwrap(function)  # a decorator hides the kind of a function
     is_async = any(inspect.iscoroutinefunction(one) or inspect.isasyncgenfunction(one) for one in (function, inner))
-    if not method.writes and (inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner)):
-        raise TypeError(f"{method.name} returns no Iterator, so its function can't be a generator")
+    refuse_generator(inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner))
     if method.reads or method.writes:
         return stream_async if is_async else stream
     return respond_async if is_async else respond
