@@ -147,7 +147,8 @@ class Reader {
       if (added.ok()) continue;
       const std::string key = entry.first.Scalar() + ":";
       // Other programs' documents use these words as headings.
-      const bool is_heading = entry.second.IsMap() && (key == "admin:" || key == "listen:");
+      const std::string word = NormalKey(entry.first.Scalar());
+      const bool is_heading = entry.second.IsMap() && (word == "admin" || word == "listen");
       if (absl::IsAlreadyExists(added) || ResemblesSecurity(key) ||
           (!is_heading && SetsSecurity(key)))
         return added;

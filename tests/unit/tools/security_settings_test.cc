@@ -89,6 +89,8 @@ TEST_F(SecuritySettingsTest, OtherSettingsAreToleratedThere) {
   for (const char* place : kRepetitions) EXPECT_EQ(Refusal(place, "zone"), "") << place;
   EXPECT_EQ(Refusal("---\nteam:\n  user: admin\n  is-admin: 1\n  # etcd-cert: a\n", ""), "");
   EXPECT_EQ(Refusal("---\nnote: \"ask, admin: bob\"\n---\nx: [\n# admin: a, listen: b\n", ""), "");
+  for (const char* heading : {"admin", "Admin", "listen", "LISTEN"})
+    EXPECT_EQ(Refusal("---\nKEY:\n  name: bob\n", heading), "") << heading;
 }
 
 TEST_F(SecuritySettingsTest, EveryCredentialHasTheTrait) {
