@@ -61,13 +61,19 @@ Gossip::Round Gossip::Tick(TimePoint now, std::mt19937_64& random) {
 
   Round round;
   for (Other* entry : doubtful) Ask(*entry, helpers, random, round);
-  Choose(others, roster_.options().client ? 1 : roster_.options().fan_out, random);
+  // Tell every member of our leave, because the few of one round may be leaving too.
+  const bool tells_leave = roster_.left() && !std::exchange(told_leave_, true);
+  if (!tells_leave)
+    Choose(others, roster_.options().client ? 1 : roster_.options().fan_out, random);
   // For a suspect, this is its last chance, and the last check of our own connection.
   Choose(urgent, kUrgentPerRound, random);
   for (Other* entry : urgent) {
     if (!std::ranges::contains(others, entry)) others.push_back(entry);
   }
-  for (const Other* entry : others) round.talks.push_back(TalkTo(entry->first));
+  for (const Other* entry : others) {
+    round.talks.push_back(TalkTo(entry->first));
+    if (tells_leave) round.talks.back().message.digest = {};  // asks for no facts
+  }
   return round;
 }
 

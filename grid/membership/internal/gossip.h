@@ -109,6 +109,7 @@ class Gossip {
   size_t unreachable_ = 0;  // as last published
   bool joined_ = false;
   bool alone_ = false;
+  bool told_leave_ = false;
 };
 
 }  // namespace grid::internal

@@ -144,6 +144,24 @@ TEST_F(GossipMembershipTest, EachSeesWhoJoinsAndLeaves) {
   EXPECT_EQ(Text(0), "a up");
 }
 
+// Otherwise the last member takes the others for crashed, and its quorums go on counting them.
+TEST_F(GossipMembershipTest, TheLastMemberKnowsEachLeave_IfAllOthersLeaveAtOnce) {
+  constexpr int kNodes = 16;
+  Make(kNodes, 1);
+  StartAll(kNodes);
+  int left = 0;
+  for (int node = 1; node < kNodes; ++node) {
+    At(node).Leave([&, node](const absl::Status& status) {
+      EXPECT_EQ(status, absl::OkStatus());
+      members_[static_cast<size_t>(node)].reset();
+      ++left;
+    });
+  }
+  ASSERT_TRUE(RunUntil([&] { return left == kNodes - 1; }, seconds(5)));
+  EXPECT_TRUE(RunUntil([&] { return At(0).Departed().size() == kNodes - 1; }, seconds(10)))
+      << At(0).Departed().size();
+}
+
 TEST_F(GossipMembershipTest, LeaveIsAnswered_EvenIfTheMembershipEndsMeanwhile) {
   Make(2, 2);
   StartAll(2);
