@@ -61,6 +61,8 @@ absl::StatusOr<TypedPayloads> TypedPayloads::Ask(const Connection& node,
           internal::JsonConverter::ForAnyValue();
       return payloads;
     }
+    if (absl::IsUnimplemented(offered.status()))
+      return absl::NotFoundError("there is no schema: the server is a Manager without grid::Admin");
     const std::string why = !offered.ok()         ? std::string(offered.status().message())
                             : query.actor.empty() ? "the node has no such handler"
                                                   : "no kind has declared this type of message";

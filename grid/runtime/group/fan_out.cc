@@ -88,8 +88,8 @@ void WarnOfMissedWrite(const Peer& peer, const std::string& target, HandlerId ha
               absl::StrCat(
                   target, " has failed a request that a quorum has accepted, and may lack data of ",
                   entry.Describe(), ": ", outcome.message(),
-                  "; the group counts such copies as missed, and a callback of ", function,
-                  " in C++ gets each of them"));
+                  "; the group counts such copies as missed; to repair them in C++, pass ",
+                  function, " a callback"));
 }
 
 // Completions without an executor of their own all run on the first loop, and so never concurrently.

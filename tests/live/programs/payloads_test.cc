@@ -77,6 +77,7 @@ TEST_F(PayloadsTest, InspectingAPlainManagerNamesTheMissingAdmin) {
   ASSERT_TRUE(server.StartListening().ok());
   for (const Arguments& command : std::vector<Arguments>{{"handlers"},
                                                          {"handlers", "--offered"},
+                                                         {"call", "11", "--schema"},
                                                          {"trace"},
                                                          {"status"},
                                                          {"connections"},
