@@ -333,6 +333,8 @@ TEST(RosterViewTest, MarksTheStopOfAMember_IfOnlyItsLeaveHasArrived) {
     EXPECT_EQ(member.state, MemberState::kDown);
     EXPECT_EQ(member.Attribute(Member::kStopping), member.name == "left" ? "done" : "");
   }
+  client.Hear({Up("left", 2)}, 4);
+  EXPECT_EQ(client.View().back().Attribute(Member::kStopping), "") << "after its restart";
 }
 
 }  // namespace
