@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 #include <memory>
@@ -147,7 +148,7 @@ TEST_F(GossipMembershipTest, EachSeesWhoJoinsAndLeaves) {
 // Otherwise the last member takes the others for crashed, and its quorums go on counting them.
 TEST_F(GossipMembershipTest, TheLastMemberKnowsEachLeave_IfAllOthersLeaveAtOnce) {
   constexpr int kNodes = 16;
-  Make(kNodes, 1);
+  Make(kNodes, kNodes);
   StartAll(kNodes);
   int left = 0;
   for (int node = 1; node < kNodes; ++node) {
@@ -158,8 +159,13 @@ TEST_F(GossipMembershipTest, TheLastMemberKnowsEachLeave_IfAllOthersLeaveAtOnce)
     });
   }
   ASSERT_TRUE(RunUntil([&] { return left == kNodes - 1; }, seconds(5)));
-  EXPECT_TRUE(RunUntil([&] { return At(0).Departed().size() == kNodes - 1; }, seconds(10)))
-      << At(0).Departed().size();
+  const auto has_left = [](const Member& member) {
+    return member.state == MemberState::kDown && member.attributes.contains(Member::kStopping);
+  };
+  EXPECT_TRUE(
+      RunUntil([&] { return std::ranges::count_if(At(0).View()->members, has_left) == kNodes - 1; },
+               seconds(10)))
+      << Text(0);
 }
 
 TEST_F(GossipMembershipTest, LeaveIsAnswered_EvenIfTheMembershipEndsMeanwhile) {
