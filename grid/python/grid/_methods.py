@@ -173,13 +173,13 @@ class Method:
         self._signature = inspect.signature(function)
         parameters = list(self._signature.parameters.values())[1:]
         hints = typing.get_type_hints(function, include_extras=True)
-        for name in [one.name for one in parameters] + ["return"]:
+        self.parameters = [one.name for one in parameters]
+        for name in *self.parameters, "return":
             if name not in hints:
                 raise TypeError(f"{self.name}: {name!r} needs an annotation")
         if any(one.kind is not one.POSITIONAL_OR_KEYWORD for one in parameters):
             raise TypeError(f"{self.name}: each parameter needs a position and a name, so no *, ** or /")
-        self.parameters = [one.name for one in parameters]
-        self.count, last, result = len(parameters), parameters and hints[parameters[-1].name], hints["return"]
+        last, result = parameters and hints[parameters[-1].name], hints["return"]
         item_in, item_out, attachment = _item_of(last), _item_of(result), last if last in _ATTACHMENTS else None
         self.reads, self.writes = item_in is not None, item_out is not None
         self.is_async = inspect.iscoroutinefunction(function) or typing.get_origin(result) in _ASYNC_STREAMS

@@ -32,7 +32,7 @@ class _Call:
 
     def __call__(self, /, *arguments: Any, **keywords: Any) -> Any:
         method = self._method
-        if keywords or len(arguments) != method.count:
+        if keywords or len(arguments) != len(method.parameters):
             arguments = method.bind(arguments, keywords)
         try:
             result = self._send(method.handler, arguments)
